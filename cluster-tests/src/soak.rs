@@ -135,8 +135,8 @@ impl Portion {
                     lasting,
                     compare: true,
                 };
-                // First run with slow readers as the only hostile clients. Past bug: with only
-                // slow readers, a node did not free its memory.
+                // First run with slow readers as the only hostile clients. The node must free its
+                // memory in that case too.
                 let readers =
                     hostile::Plan { long_steps: 0, unfinished_frames: 0, compare: false, ..all };
                 let runtime = tokio::runtime::Runtime::new()?;

@@ -103,8 +103,8 @@ mod tests {
         })
     }
 
-    /// Past bug: in a 512 MB container the node computed its memory limit from the host's 64 GB.
-    /// The kernel killed the node when it used more than 512 MB.
+    /// In a container, the memory limit must come from the container and not from the host. The
+    /// kernel kills a node that uses more.
     #[test]
     fn the_smallest_limit_counts() {
         let machine = ("/proc/meminfo", "MemTotal:        2097152 kB\nMemFree:  1 kB\n");

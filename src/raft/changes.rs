@@ -509,8 +509,8 @@ fn failure_of(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Ch
 mod tests {
     use super::*;
 
-    /// Past bug: a node recognised the leader's refusal by its text. When a newer build changed the
-    /// text, "try again" became "refused".
+    /// A newer build may change the text of a refusal. That must not turn "try again" into
+    /// "refused".
     #[test]
     fn a_refusal_is_recognised_by_its_code() {
         let reworded = PeerRefusal { reason: "other words".to_owned(), fate: Fate::RetryHere };

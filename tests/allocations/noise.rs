@@ -60,8 +60,8 @@ fn golden_messages_pass() {
     wire::check(&[&[255], &words[..]].concat());
 }
 
-/// Past bug: a Batch was accepted although the size of its parameters was no whole number of words.
-/// Encoded again, it ended in the middle of a word.
+/// A Batch is refused if the size of its parameters is no whole number of words. Encoded again, it
+/// would end in the middle of a word.
 #[test]
 fn parameters_of_a_batch_are_whole_words() {
     let _alone = alone();

@@ -86,8 +86,8 @@ fn record() {
     run(fuzz::record::one, 10_000, 300, 64 << 20);
 }
 
-/// Past bug: the record of an interrupted install was never removed if its snapshot covered no log
-/// entry. Each start repeated the install, although the received files were gone.
+/// The record of an interrupted install is removed even if its snapshot covers no log entry.
+/// Otherwise each start would repeat the install, although the received files are gone.
 #[test]
 fn an_install_is_forgotten_also_where_it_covers_nothing() {
     let mut data = vec![0; 51];
@@ -168,8 +168,8 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
 }
 
 /// A delta must list its pages in ascending order, each page once, and must include every new page.
-/// The digest is an XOR of hashes, so it can match although a delta breaks these rules. Past bug:
-/// such deltas were applied, and the resulting version was unreadable.
+/// The digest is an XOR of hashes, so it can match although a delta breaks these rules. Applying
+/// such a delta would make an unreadable version.
 #[test]
 fn a_delta_names_each_page_once_and_all_new_ones() {
     for (page_count, pages) in [(2, &[1, 1][..]), (2, &[2, 1]), (4, &[4]), (u32::MAX, &[3])] {
@@ -194,9 +194,9 @@ fn described(id: u64, name: &str, page_size: usize) -> DatabaseDescription {
     DatabaseDescription::read_name_and_position(id, page_size, reader).unwrap()
 }
 
-/// Three past bugs in receiving databases from another member. An invalid page size ended the
-/// process. Half a page with a matching hash also ended the process. Two databases with the same
-/// name were received into one file.
+/// A node receives databases from another member. It refuses an invalid page size, and half a page
+/// even with a matching hash. It also refuses two databases with the same name, which would share
+/// one file.
 #[test]
 fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     let catalog = Catalog::open(Arc::new(FakeDisk::unrecorded())).unwrap();
@@ -217,8 +217,7 @@ fn a_copy_has_a_page_size_and_a_name_of_its_own() {
     assert!(incoming.receive(1, u32::MAX, &[7; 512]).is_err(), "no number comes after it");
 }
 
-/// Past bug: the page size in a checkpoint record was not checked. A wrong page size caused an
-/// allocation of up to 4 GiB.
+/// A wrong page size in a checkpoint record would cause an allocation of up to 4 GiB.
 #[test]
 fn a_record_has_page_sizes_that_pages_have() {
     for (page_size, good) in [(512_u32, true), (0, false), (1 << 31, false), (u32::MAX, false)] {
@@ -234,8 +233,7 @@ fn a_record_has_page_sizes_that_pages_have() {
 }
 
 /// The table `quire_node_levels` holds each node's number of schema updates for each module. Any
-/// client may write to that table. Past bug: if the sum of these numbers exceeded `u64::MAX`, every
-/// node that read them crashed.
+/// client may write to that table. A sum above `u64::MAX` must not crash the nodes that read it.
 #[tokio::test]
 async fn a_level_may_add_up_to_anything() {
     let local = Local::in_memory().unwrap();
@@ -253,8 +251,8 @@ async fn a_level_may_add_up_to_anything() {
 }
 
 /// A schema update must not contain COMMIT. This update is two joined files, and each file begins
-/// with a byte order mark. Past bug: the check missed a COMMIT after the second mark, so the first
-/// half of the update was committed.
+/// with a byte order mark. The check must find the COMMIT after the second mark, or the first half
+/// of the update would be committed.
 #[tokio::test]
 async fn a_byte_order_mark_hides_nothing() {
     let local = Local::in_memory().unwrap();
@@ -268,9 +266,9 @@ async fn a_byte_order_mark_hides_nothing() {
     assert!(tables.rows.is_empty(), "nothing was kept");
 }
 
-/// SQLite stops reading SQL at a NUL byte. Past bug: a script that began with a NUL was split into
-/// empty statements in an endless loop. No client can send such a script, because texts in the
-/// protocol end at a NUL.
+/// SQLite stops reading SQL at a NUL byte. Splitting a script that begins with a NUL must not yield
+/// empty statements for ever. No client can send such a script, because texts in the protocol end
+/// at a NUL.
 #[test]
 fn a_statement_has_bytes() {
     let _alone = alone();

@@ -72,8 +72,8 @@ fn run_checkpoints() -> Run {
 fn check_cut(run: &Run, calls: u64, seed: u64) {
     let what = format!("cut after {calls} calls, seed {seed}");
     let disk = run.disk.after_cut(calls, seed);
-    // Past bug: after a cut, the file had both old and new pages until the node's next start. Stock
-    // SQLite read that file instead of refusing it.
+    // After a cut, the file may have both old and new pages until the node's next start. Stock
+    // SQLite must refuse such a file.
     let found = file(&disk);
     let is_one = |whole: &Vec<u8>| !whole.is_empty() && found.starts_with(whole);
     assert!(is_refused(&found) || run.files.iter().any(is_one), "{what}: SQLite reads half a file");
@@ -123,8 +123,8 @@ fn every_cut_opens_and_nothing_that_was_recorded_is_lost() {
     assert_ne!(count, [["0"]]);
 }
 
-/// Cuts the power again while a starting node finishes the interrupted checkpoint. Past bug: such a
-/// start printed no log message, even if it took twenty seconds.
+/// Cuts the power again while a starting node finishes the interrupted checkpoint. Such a start can
+/// take long, so it must log what it does.
 #[test]
 fn a_cut_during_the_repair_of_a_cut() {
     let log = tempfile::NamedTempFile::new().unwrap();

@@ -32,9 +32,8 @@ fn step(writer: &Connection, step: usize) {
 
 /// Before a fold overwrites a page of the base, it keeps the old image for open readers.
 ///
-/// Past bug: a fold began with two open readers. The first was at a version below the base, the
-/// second at a version above the base. Only the first reader used the kept image. The second read
-/// the base file during the fold, and got a page that was too new or damaged.
+/// A fold may begin with readers both below and above the version of the base. All of them must use
+/// the kept images. From the changing base file they would get a page that is too new or damaged.
 #[test]
 fn every_reader_sees_its_version_at_every_step_of_every_fold() {
     let mut replicas = Replicas::new();
@@ -253,8 +252,8 @@ fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
     }
 }
 
-/// A disk error interrupts a fold, and then the node finds damage. Past bug: the next checkpoint
-/// removed the NAME.ckpt that the half-copied base still needed.
+/// A disk error interrupts a fold, and then the node finds damage. The next checkpoint must not
+/// remove the NAME.ckpt that the half-copied base still needs.
 #[test]
 fn a_half_copied_base_keeps_its_checkpoint_file() {
     let mut replicas = Replicas::new();
@@ -328,8 +327,8 @@ fn a_flipped_hash_and_a_file_cut_short() {
     }
 }
 
-/// Past bug: the node ended a long read when writers had overwritten 64 MiB of pages. Sending a
-/// snapshot to another member is such a read, so it never finished during heavy writes.
+/// Sending a snapshot to another member is a long read. If overwritten pages ended such a read, it
+/// would never finish during heavy writes.
 #[test]
 fn a_reader_is_not_given_up_however_much_is_overwritten() {
     let (mut replicas, writer, _) = large();
@@ -360,7 +359,7 @@ fn large() -> (Replicas, Connection, common::hook::HookDisk) {
 }
 
 /// When the disk has no room for a reader's old page images, the node marks that reader as too old.
-/// Past bug: later folds still kept page images for such a reader.
+/// Later folds keep no page images for it.
 #[test]
 fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     let (mut replicas, writer, hook) = large();
@@ -409,8 +408,8 @@ fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     assert_eq!(store.damage(), None);
 }
 
-/// During a read, the node marks the reader as too old and shortens the file. Past bug: the read
-/// beyond the end counted as damage, and the node stopped serving the database.
+/// During a read, the node marks the reader as too old and shortens the file. The read beyond the
+/// end must not count as damage, or the node would stop serving the database.
 #[test]
 fn a_reader_given_up_in_the_middle_of_a_read_is_no_damage() {
     let (mut replicas, writer, hook) = large();
@@ -516,8 +515,8 @@ fn a_fold_that_overtakes_a_read() {
     }
 }
 
-/// Past bug: while one old reader was open, each of thousands of one-row updates left two page
-/// images in the overlay.
+/// While one old reader is open, thousands of one-row updates must not leave their page images in
+/// the overlay.
 #[test]
 fn an_old_reader_keeps_its_own_images_and_no_others() {
     let mut replicas = Replicas::new();

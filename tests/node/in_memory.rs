@@ -100,9 +100,9 @@ async fn a_leader_that_has_lost_its_vote_hands_over() {
     trio.client().database("shop").execute("INSERT INTO t VALUES(1)", vec![]).await.unwrap();
 }
 
-/// Past bug: a new node could reach only an old leader, which had been cut off before the node
-/// joined. The old leader did not know the node, and answered that the node had been removed. So
-/// the node stopped serving. Only a leader with a quorum may give that answer.
+/// A new node can reach only an old leader, which was cut off before the node joined. The old
+/// leader does not know the node, but must not answer that it was removed. That answer makes a node
+/// stop serving, so only a leader with a quorum may give it.
 #[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_removes_no_member() {
     let mut trio = Trio::start().await;
@@ -280,9 +280,9 @@ async fn ahead(trio: &Trio) -> (Arc<Member>, Connection) {
     (trio.member(leader).clone(), writer)
 }
 
-/// Before a leader hands over its leadership, it pauses writes and waits for the pending ones. Past
-/// bug: an open transaction could still commit after the pause. The leader did not wait for that
-/// transaction, so its client never learned the outcome.
+/// Before a leader hands over its leadership, it pauses writes and waits for the pending ones. An
+/// open transaction must not commit after the pause. The leader would not wait for it, so its
+/// client would never learn the outcome.
 #[tokio::test(start_paused = true)]
 async fn nothing_is_published_once_leadership_is_on_its_way_to_another() {
     let trio = Trio::start().await;
@@ -325,8 +325,8 @@ async fn a_waiting_transaction_begins_only_with_a_quorum() {
 }
 
 /// One connection creates a table, and that version stays pending. Another session prepares a query
-/// of the table within a transaction. Past bug: the prepare returned the table's columns at once,
-/// although a loss of leadership could still drop the table.
+/// of the table within a transaction. The prepare must not return the table's columns yet, because
+/// a loss of leadership could still drop the table.
 #[tokio::test(start_paused = true)]
 async fn prepare_within_a_transaction_waits_for_what_it_tells() {
     let trio = Trio::start().await;
@@ -360,9 +360,8 @@ async fn prepare_from_a_schema_that_was_read_before_waits_too() {
     trio.stop_all().await;
 }
 
-/// A script rolls back a transaction with a request id, and begins a second transaction. Past bug:
-/// the second transaction was committed under that id. So a retry of the first transaction was
-/// skipped as already executed.
+/// A script rolls back a transaction with a request id, and begins a second transaction. If the
+/// second were committed under that id, a retry of the first would be skipped as already executed.
 #[tokio::test(start_paused = true)]
 async fn the_id_of_a_transaction_ends_with_it() {
     let trio = Trio::start().await;
@@ -388,9 +387,8 @@ async fn the_id_of_a_transaction_ends_with_it() {
     trio.stop_all().await;
 }
 
-/// Past bug: the node prepared some retried statements before it looked up the stored result of
-/// their request id. If the statement's table had been dropped meanwhile, the prepare failed. The
-/// client then got an error, although the first attempt had succeeded.
+/// The table of a retried statement may have been dropped meanwhile. A prepare would then fail,
+/// although the first attempt has succeeded.
 #[tokio::test(start_paused = true)]
 async fn a_repeat_is_looked_for_before_it_is_prepared() {
     let trio = Trio::start().await;
@@ -421,9 +419,8 @@ async fn a_repeat_is_looked_for_before_it_is_prepared() {
     trio.stop_all().await;
 }
 
-/// The disk fails while a node starts, so Raft stops. Past bug: the task that waits until the log
-/// is applied then retried without a pause. That task kept a processor busy until the process
-/// ended.
+/// The disk fails while a node starts, so Raft stops. The task that waits until the log is applied
+/// must not retry without a pause, which would keep a processor busy.
 #[test]
 fn a_start_that_meets_a_failing_disk_comes_to_rest() {
     let (done, ended) = std::sync::mpsc::channel();
@@ -457,8 +454,8 @@ fn a_start_that_meets_a_failing_disk_comes_to_rest() {
     assert!(ended.is_ok(), "the start did not end within 60 s, or its thread panicked");
 }
 
-/// A new connection opens a copy that is known to be damaged. Past bug: the client got SQLite's
-/// error "database disk image is malformed", and did not ask another member.
+/// A new connection opens a copy that is known to be damaged. With SQLite's error "database disk
+/// image is malformed", the client would not ask another member.
 #[tokio::test(start_paused = true)]
 async fn a_new_connection_to_a_damaged_copy_says_that_it_is_damaged() {
     let mut alone = Trio::on([(1, FakeDisk::new())].into());
@@ -483,7 +480,7 @@ async fn a_new_connection_to_a_damaged_copy_says_that_it_is_damaged() {
 }
 
 /// The test restores an old checkpoint record, after the log entries that follow that record were
-/// purged. Past bug: openraft refused to start, and its message did not name the cause.
+/// purged. The refusal to start must name the cause, which openraft's own message does not.
 #[tokio::test(start_paused = true)]
 async fn a_checkpoint_record_of_before_what_the_log_holds_is_refused_in_plain_words() {
     let disk = FakeDisk::new();
@@ -512,8 +509,8 @@ async fn a_checkpoint_record_of_before_what_the_log_holds_is_refused_in_plain_wo
     }
 }
 
-/// Every member has found damage in its copy of one database. Past bug: no member campaigned any
-/// more, so the other databases lost their leader, too.
+/// Every member has found damage in its copy of one database. They must still campaign, or the
+/// other databases would lose their leader too.
 #[tokio::test(start_paused = true)]
 async fn a_database_that_is_damaged_everywhere_does_not_keep_the_others_from_being_served() {
     let mut trio = Trio::start().await;
@@ -543,7 +540,6 @@ async fn a_database_that_is_damaged_everywhere_does_not_keep_the_others_from_bei
     trio.stop_all().await;
 }
 
-/// Past bug: the error for a damaged checkpoint record did not say what to do.
 #[tokio::test(start_paused = true)]
 async fn what_to_do_about_a_damaged_checkpoint_record_is_said() {
     let disk = FakeDisk::new();
@@ -597,8 +593,7 @@ async fn send_unfinished(net: Arc<Net>, to: String) -> Option<(u64, String)> {
     }
 }
 
-/// Past bug: 24 unfinished requests of 64 MiB held 1.5 GB of the node's memory until their clients
-/// disconnected.
+/// The 24 unfinished requests of 64 MiB would hold 1.5 GB until their clients disconnect.
 #[tokio::test(start_paused = true)]
 #[ignore = "long"]
 async fn unfinished_requests_release_their_memory() {
@@ -656,8 +651,8 @@ fn bare_writer(store: Arc<Store>) -> Connection {
     writer
 }
 
-/// Past bug: a follower's copy had a version that the log never had. The follower acknowledged all
-/// later entries, applied none of them, and logged nothing.
+/// A follower's copy has a version that the log never had. The follower must not silently
+/// acknowledge later entries that it cannot apply.
 #[tokio::test(start_paused = true)]
 async fn a_copy_with_another_history_is_found_and_repaired() {
     let trio = Trio::start().await;
@@ -675,8 +670,8 @@ async fn a_copy_with_another_history_is_found_and_repaired() {
     trio.stop_all().await;
 }
 
-/// Past bug: a client created a database and read it on a follower at once. The follower had not
-/// applied the entry yet, and answered the linearizable read with "no database".
+/// A client creates a database and reads it on a follower at once. The follower may not have
+/// applied the entry yet, but must not answer a linearizable read with "no database".
 #[tokio::test(start_paused = true)]
 async fn a_follower_knows_a_database_that_was_just_created() {
     let trio = Trio::start().await;

@@ -213,7 +213,7 @@ fn growing_over_the_lock_byte_page_at_one_gib() {
     assert_eq!(stock.query_row(sum, [], |row| row.get::<_, i64>(0)).unwrap(), 1_200_001);
 }
 
-/// Past bug: the node locked the file only during checkpoints, so stock SQLite could write to it.
+/// The node locks the file between checkpoints too.
 #[test]
 fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     let dir = tempfile::tempdir().unwrap();

@@ -398,8 +398,8 @@ fn the_clock_of_what_is_remembered_never_goes_back() {
     assert_eq!(ats, [["50"], ["50"], ["60"]]);
 }
 
-/// Past bug: a leader's wall clock jumped forward by two hours, so all stored results seemed too
-/// old and were deleted. A request that was retried after 0.7 s then ran a second time.
+/// A leader's wall clock jumps forward by two hours. The stored results must not seem too old, or a
+/// request that is retried after 0.7 s would run a second time.
 #[test]
 fn no_clock_that_jumps_makes_a_request_forgotten() {
     let (_replicas, writer) = replicas();
@@ -556,9 +556,9 @@ fn any_statement_that_writes() {
     assert_eq!(replicas.one("SELECT count(*) FROM f('tea')"), "1");
 }
 
-/// Past bug: when a statement of the node on `_quire_requests` failed, the client got only
-/// `SQLITE_IOERR`, without the cause. So the client did not try another node after a loss of
-/// leadership or a disk error.
+/// When a statement of the node on `_quire_requests` fails, the error keeps its cause. With only
+/// `SQLITE_IOERR`, the client would not try another node after a loss of leadership or a disk
+/// error.
 #[test]
 fn what_the_file_says_is_known_of_the_nodes_own_statements_too() {
     let (mut replicas, writer) = replicas();

@@ -40,9 +40,8 @@ fn pragmas_that_would_change_the_file_or_the_node() {
     }
 }
 
-/// Nearly every SQLite program begins with some of the pragmas below. Past bug: these pragmas
-/// failed with "not authorized". Now they succeed and change nothing. A pragma that returns a
-/// value returns the node's setting, not the requested one.
+/// Nearly every SQLite program begins with some of the pragmas below. They succeed and change
+/// nothing. A pragma that returns a value returns the node's setting, not the requested one.
 #[test]
 fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
     let mut replicas = Replicas::new();
@@ -155,8 +154,8 @@ fn files_cannot_be_named() {
     assert_eq!(replicas.one("SELECT group_concat(a) FROM t"), "1,7");
 }
 
-/// Past bug: `CREATE TABLE temp.t` counted as an ordinary table. It ran on a shared connection, so
-/// all sessions that used this connection saw the temporary table.
+/// `CREATE TABLE temp.t` makes a temporary table too. On a shared connection, all sessions would
+/// see that table.
 #[test]
 fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
     let replicas = Replicas::new();
@@ -198,8 +197,8 @@ fn what_needs_an_own_connection_is_noted_on_a_shared_one() {
     assert_eq!(query(&shared, "SELECT name FROM pragma_table_info('t')"), [["a"]]);
 }
 
-/// Past bug: a PRAGMA from the statement cache did nothing, because SQLite executes a PRAGMA while
-/// preparing it, and a cached statement is not prepared again.
+/// SQLite executes a PRAGMA while preparing it. So a PRAGMA from the statement cache would do
+/// nothing.
 #[test]
 fn pragmas_act_every_time() {
     let replicas = Replicas::new();
@@ -271,8 +270,8 @@ fn a_name_that_sqlite_is_given_opens_once_and_for_its_own_connection_only() {
     }
 }
 
-/// Past bug: parsing a REGEXP pattern of some megabytes took gigabytes of memory. No limit counted
-/// that memory.
+/// Parsing a REGEXP pattern of some megabytes would take gigabytes of memory, which no limit
+/// counts.
 #[test]
 fn a_long_pattern_is_refused() {
     let replicas = Replicas::new();

@@ -52,9 +52,9 @@ fn now(waiting: Waiting) -> Option<Resolution> {
     waiting.resolved().now_or_never()
 }
 
-/// Past bug: after a rewind, the old connection stayed usable, and its INSERT went into the wrong
-/// table. The new leader's schema had the same `schema_version` as the dropped schema. So SQLite
-/// kept its cached schema, and used the root page of the dropped table.
+/// After a rewind, the new leader's schema may have the same `schema_version` as the dropped one.
+/// SQLite would keep its cached schema, and an INSERT would use the root page of the dropped table.
+/// So it would go into the wrong table.
 #[test]
 fn a_connection_that_saw_a_dropped_schema_never_writes_again() {
     let (mut replicas, old) = replicas();
@@ -206,9 +206,9 @@ fn waiters_of_dropped_versions_are_told_whether_raft_had_them() {
     assert!(matches!(now(store.wait_applied(base + 2, epoch)), Some(Resolution::Dropped { .. })));
 }
 
-/// openraft refuses a leader's proposals while no quorum answers. Past bug: the first writer was
-/// told "not executed", but the writers behind it got an unknown outcome. The fence refuses every
-/// delta above a missing version, so the later writes were certainly not executed either.
+/// openraft refuses a leader's proposals while no quorum answers. The first writer is told "not
+/// executed", and so are the writers behind it. That is certain, because the fence refuses every
+/// delta above a missing version.
 #[test]
 fn not_appended_is_certain_for_what_stands_on_it_too() {
     let (replicas, writer) = replicas();
@@ -388,7 +388,8 @@ fn a_digest_that_is_not_ours_means_this_replica_is_damaged() {
     }
 }
 
-/// Past bug: after a disk error in an apply, this replica alone *refused* the next delta.
+/// After a disk error in an apply, this replica must not *refuse* the next delta, which all others
+/// accept.
 #[test]
 fn a_disk_error_in_apply_is_damage_not_refusal() {
     let disk = FakeDisk::unrecorded();
@@ -468,8 +469,8 @@ fn rewinds_while_another_thread_commits() {
     replicas.replicate();
 }
 
-/// Past bug: a connection first checked for a rewind, and then took its new snapshot. After a
-/// rewind between these two steps, it used the new snapshot with the schema of a dropped version.
+/// A rewind may come after a connection has checked for one, but before it takes its new snapshot.
+/// The connection must not use that snapshot with the schema of a dropped version.
 #[test]
 fn a_rewind_between_the_look_and_the_snapshot() {
     let (replicas, writer) = replicas();

@@ -30,8 +30,8 @@ fn auto_vacuum_full_and_incremental() {
     assert_eq!(replicas.one("SELECT count(*) FROM big"), "10");
 }
 
-/// Past bug: each connection kept the default busy timeout of five seconds. So a writer without the
-/// write slot slept inside SQLite, and blocked a thread that other work needed.
+/// With the default busy timeout of five seconds, a writer without the write slot would sleep
+/// inside SQLite. That would block a thread that other work needs.
 #[test]
 fn without_the_slot_a_writer_is_busy_at_once() {
     let mut replicas = Replicas::new();
@@ -177,8 +177,8 @@ fn page_sizes_of_512_and_65536() {
 /// takes a lock (the publish permit). SQLite may then find the disk for temp tables full. SQLite
 /// rolls back by restoring and syncing the old pages, and that sync is a second freeze.
 ///
-/// Past bugs: the second freeze waited for the lock that the first freeze still held. And the node
-/// stopped if the rollback truncated the file.
+/// The second freeze must not wait for the lock of the first. And the node must go on if the
+/// rollback truncates the file.
 #[test]
 fn a_full_temporary_disk_between_the_two_phases() {
     let mut replicas = Replicas::new();

@@ -35,8 +35,8 @@ impl Clock for Standing {
     }
 }
 
-/// SQL's time functions must use the clock given to `set_thread_clock`. Past bug: they used the
-/// machine's time. So one in thirty runs of a simulation gave different pages for the same seed.
+/// SQL's time functions must use the clock given to `set_thread_clock`. With the machine's time, a
+/// simulation could give different pages for the same seed.
 #[test]
 fn sql_is_told_the_time_of_the_threads_clock() {
     let replicas = Replicas::new();
@@ -116,8 +116,8 @@ fn counters_are_the_sessions() {
     assert_eq!(query(&pinned, asked), [["60", "2", "108"]]);
 }
 
-/// Past bug: an UPDATE without a matching row did not reset `changes()` to 0. A connection also
-/// kept one session's counters when a second session took it.
+/// An UPDATE without a matching row resets `changes()` to 0. A connection keeps none of one
+/// session's counters when a second session takes it.
 #[test]
 fn seeded_counters_end_with_the_first_statement_that_counts() {
     let replicas = Replicas::new();
@@ -217,7 +217,6 @@ impl Clock for Leaping {
     }
 }
 
-/// Past bug: `timeouts.statement` had no effect, so an endless statement never stopped.
 #[test]
 fn a_statement_that_runs_for_too_long_is_stopped_and_says_why() {
     let mut replicas = Replicas::new();
@@ -248,7 +247,6 @@ fn a_statement_that_runs_for_too_long_is_stopped_and_says_why() {
     assert_eq!(replicas.one("SELECT count(*) FROM t"), "21");
 }
 
-/// Past bug: after a schema change, a cached SELECT * lacked the new column.
 #[test]
 fn a_cached_statement_has_the_columns_of_today() {
     #[derive(Default)]
@@ -282,8 +280,7 @@ fn a_cached_statement_has_the_columns_of_today() {
 }
 
 /// A caller may stop reading after the first row of INSERT ... RETURNING. The statement must then
-/// be undone. Past bug: the node only reset the statement, and a reset makes SQLite commit all
-/// rows.
+/// be undone. A mere reset would make SQLite commit all rows.
 #[test]
 fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     struct Enough;
@@ -317,7 +314,8 @@ fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     assert_eq!(replicas.one("SELECT group_concat(a) FROM t"), "5");
 }
 
-/// Past bug: for each statement, SQLite copied the whole rest of the script.
+/// SQLite copies the text that it prepares, so it must not get the whole rest of the script each
+/// time.
 #[test]
 fn a_script_is_cut_into_statements_without_reading_it_over_and_over() {
     let replicas = Replicas::new();
@@ -347,8 +345,8 @@ fn processor_time() -> Duration {
 }
 
 /// `try_short` interrupts a statement after a limited number of SQLite's steps. Here the table
-/// grows until an UPDATE reaches that limit just after its commit. Past bug: the node treated this
-/// UPDATE as not executed, and ran it a second time.
+/// grows until an UPDATE reaches that limit just after its commit. The node must not treat this
+/// UPDATE as not executed, or it would run a second time.
 #[test]
 fn a_statement_that_has_committed_is_not_given_up() {
     let replicas = Replicas::new();
@@ -379,8 +377,8 @@ fn a_statement_that_has_committed_is_not_given_up() {
     assert!(given_up > 0 && done > 0, "the budget ends within the sweep");
 }
 
-/// Past bug: the step limit of `try_short` interrupted SQLite while it loaded a large schema. If
-/// that happened among the statistics of ANALYZE, the connection kept only some of them.
+/// If the step limit of `try_short` interrupted SQLite among the statistics of ANALYZE, the
+/// connection would keep only some of them.
 #[test]
 fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
     let replicas = Replicas::new();
@@ -416,9 +414,8 @@ async fn exec(session: &mut Session, sql: &str) -> Result<Ran, Failure> {
     session.exec(sql, vec![], &Cancel::default()).await
 }
 
-/// Opens another session with the database of [`session`].
-/// Past bug: a node inside an application lacked SQL functions such as `sqrt` and `median`. They
-/// depended on our build flags for SQLite, which do not apply when an application builds Quire.
+/// Functions such as `sqrt` and `median` must not depend on our build flags for SQLite. Those do
+/// not apply when an application builds Quire.
 #[test]
 fn functions_in_indexes_generated_columns_and_views() {
     let mut replicas = Replicas::new();

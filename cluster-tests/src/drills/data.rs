@@ -10,7 +10,7 @@ use crate::{Cluster, Options, copy_dir};
 const SILENT: &str = "neither votes nor acknowledges";
 const CATCHES_UP: &str = "this node's vote was removed until it has caught up";
 
-/// Restarts node 1 with an empty directory. Past bug: with `--bootstrap`, the node then founded a
+/// Restarts node 1 with an empty directory. With `--bootstrap`, the node must refuse to found a
 /// second cluster at its old address.
 pub async fn founder_emptied() -> Result<()> {
     let mut drill = Drill::start_with(Options { listed: true, ..Options::new(3) }).await?;
@@ -33,8 +33,8 @@ pub async fn copied() -> Result<()> {
     drill.start_writers();
     drill.cluster.restart_as(copy, 3)?;
     drill.exits(copy, 2, "and this is a copy of its data directory").await?;
-    // Past bug: the other members kept the copy's address as the address of node 3, so the next
-    // leader could not reach node 3. Node 1 or 2 is killed, so that writes need node 3.
+    // The other members must not keep the copy's address for node 3, or the next leader could not
+    // reach it. Node 1 or 2 is killed, so that writes need node 3.
     let killed = if drill.cluster.wait_for_leader().await? == 2 { 2 } else { 1 };
     drill.cluster.kill(killed)?;
     drill.wait_for_writes().await?;

@@ -124,8 +124,8 @@ pub async fn disk_read_only() -> Result<()> {
     drill.finish().await
 }
 
-/// Stalls the disks of both followers for a short time. Past bug: the leader then lost its lease,
-/// and told clients "not leader" and "outcome unknown".
+/// Stalls the disks of both followers for a short time. The leader must keep leading, and no client
+/// may get an error.
 pub async fn disks_stalled() -> Result<()> {
     let (mut drill, faults) = Faults::start().await?;
     let leader = drill.cluster.wait_for_leader().await?;
@@ -161,7 +161,7 @@ pub async fn disks_stalled() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: a request was executed again after the leader's clock had jumped.
+/// A repeated request runs only once, even if the leader's clock jumps.
 pub async fn clock_wrong() -> Result<()> {
     let (mut drill, faults) = Faults::start().await?;
     let (leader, follower) = drill.leader_and_follower().await?;
@@ -184,7 +184,7 @@ pub async fn clock_wrong() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: after its machine had slept, a leader still trusted its lease, and served stale reads.
+/// After its machine has slept, a leader must not trust its lease. Its reads could be stale.
 pub async fn machine_slept() -> Result<()> {
     ensure!(cfg!(target_arch = "x86_64"), "this drill can change the clock only on x86-64");
     let environment = [("QUIRE_TEST_VDSO".to_owned(), "1".to_owned())].into();
@@ -233,8 +233,8 @@ async fn die_in_checkpoint() -> Result<(Drill, usize)> {
     Ok((drill, follower))
 }
 
-/// Past bug: after a crash in a checkpoint, the database file had both old and new pages. Stock
-/// SQLite read that file without an error.
+/// A crash in a checkpoint leaves old and new pages in the database file. Stock SQLite must not
+/// read that mixture.
 pub async fn checkpoint_torn() -> Result<()> {
     let (mut drill, killed) = die_in_checkpoint().await?;
     let file = drill.cluster.dir(killed).join("databases/big.db");
@@ -246,8 +246,8 @@ pub async fn checkpoint_torn() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: after a crash in a checkpoint, a node spent 20 s of its next start finishing the
-/// checkpoint, and logged nothing about it.
+/// After a crash in a checkpoint, the next start finishes it. That can take long, so the node logs
+/// what it does.
 pub async fn checkpoint_resumed() -> Result<()> {
     let (mut drill, killed) = die_in_checkpoint().await?;
     drill.cluster.restart(killed)?;

@@ -62,7 +62,7 @@ pub async fn leader_paused() -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: each start kept another log file of 16 MiB, until the disk was full.
+/// Log files of 16 MiB must not pile up with each start. They would fill the small disk budget.
 pub async fn restarts(size: Size) -> Result<()> {
     let mut drill = Drill::start_with(Options::new(3).set("limits.disk_budget", "160 MiB")).await?;
     for _ in 0..size.pick(12, 100) {

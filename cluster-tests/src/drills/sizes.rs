@@ -82,8 +82,8 @@ async fn start_with_short_log(size: Size) -> Result<Drill> {
     Drill::start_with(Options::new(3).set("limits.log_keep_bytes", &log)).await
 }
 
-/// Starts node `id`, and writes 2 MB transactions without pause until that node has caught up. Past
-/// bug: each checkpoint of the leader ended the transfer of the snapshot.
+/// Starts node `id`, and writes 2 MB transactions without pause until that node has caught up. The
+/// leader's checkpoints must not end the transfer of the snapshot.
 async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> Result<()> {
     drill.cluster.restart(id)?;
     let (client, address) = (drill.cluster.client()?, drill.cluster.address(id).to_owned());
@@ -105,8 +105,7 @@ async fn catch_up(mut drill: Drill, id: usize, mut raw: Raw, megabytes: u64) -> 
     drill.finish().await
 }
 
-/// Past bug: the node aborted a read transaction once writers had overwritten 64 MiB of the pages
-/// in its snapshot.
+/// A read transaction keeps its snapshot, however many of its pages writers overwrite.
 pub async fn long_reader(size: Size) -> Result<()> {
     const SEEN: &str = "SELECT sum(unicode(hex(substr(x, 1, 1))) * id) FROM b";
     // A small overlay makes the checkpoints overwrite the reader's pages early.
@@ -126,8 +125,8 @@ pub async fn long_reader(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: old page images that were kept for a long read transaction made a checkpoint seem due.
-/// So the leader made two checkpoints a second, and each checkpoint left one more file open.
+/// A long read transaction keeps old page images. They must not make a checkpoint seem due, and
+/// checkpoints must not leave more and more files open.
 pub async fn old_reader() -> Result<()> {
     let mut drill = Drill::start().await?;
     let (mut writer, mut reader) =
@@ -185,7 +184,7 @@ async fn run_long(drill: &Drill, size: Size, sql: &str) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: these statements ran on the thread of consensus, so the leader lost its leadership.
+/// Long statements must not block the thread of consensus, or the leader would lose its leadership.
 pub async fn long_statements(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let mut raw = fill(&drill, "big", size.pick(100, 1000)).await?;
@@ -209,7 +208,7 @@ pub async fn long_statements(size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the end of a VACUUM of gigabytes stopped all databases, and the leader was replaced.
+/// A VACUUM of gigabytes must not stop other databases or cause an election, even at its end.
 pub async fn vacuum(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let (megabytes, first_term) = (size.pick(100, 3000), drill.term(1).await?);
@@ -224,8 +223,7 @@ pub async fn vacuum(size: Size) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: during writes with large deltas, the leader made four times as many checkpoints as a
-/// follower.
+/// During writes with large deltas, the leader makes about as many checkpoints as a follower.
 pub async fn bulk_writes(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let (leader, follower) = drill.leader_and_follower().await?;
@@ -245,8 +243,8 @@ pub async fn bulk_writes(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: after a bulk insert, the leader did not free its memory and its unlinked temporary
-/// files as long as any client kept writing.
+/// After a bulk insert, the leader frees its memory and its unlinked temporary files, even while
+/// other clients keep writing.
 pub async fn bulk_load(size: Size) -> Result<()> {
     let mut drill = Drill::start().await?;
     let (leader, follower) = drill.leader_and_follower().await?;
@@ -287,8 +285,7 @@ pub async fn bulk_load(size: Size) -> Result<()> {
     drill.finish().await
 }
 
-/// Past bug: memory grew with the number of databases that were written, until the kernel ended
-/// the leader.
+/// A node's memory must not grow with the number of databases that are written.
 pub async fn many_loaded() -> Result<()> {
     // 128 MiB is the default of `limits.memory` on a machine with 512 MiB.
     let mut drill = Drill::start_with(Options::new(3).set("limits.memory", "128 MiB")).await?;

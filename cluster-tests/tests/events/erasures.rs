@@ -65,8 +65,9 @@ fn subjects(count: usize) -> Vec<String> {
     (0..count).map(|n| format!("{}{}", n * 7919 % 10_007, "x".repeat(n * n % 97))).collect()
 }
 
-/// An application erases 500 subjects, and then makes a backup. Past bugs: page splits had left a
-/// quarter of the keys in it, and the recorded change of an erasure had the key.
+/// An application erases 500 subjects, and then makes a backup. The backup must hold none of their
+/// keys, although page splits copy rows. The recorded change of an erasure must not hold the key
+/// either.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_later_copy_and_no_change_has_an_erased_key() -> Result<()> {
     let operator = Operator::start().await?;
@@ -209,8 +210,8 @@ async fn erasures_are_read_from_behind_a_closed_gate() -> Result<()> {
     Ok(())
 }
 
-/// An operator restores a backup from before some erasures. Past bug: their keys worked again, and
-/// nothing said so.
+/// An operator restores a backup from before some erasures. The erased keys must not work again,
+/// and the command says so.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_repeats_the_erasures() -> Result<()> {
     let operator = Operator::start().await?;

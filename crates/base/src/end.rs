@@ -76,7 +76,7 @@ impl NodeEnd {
 mod tests {
     use super::*;
 
-    /// Past bug: after a panic in one of its tasks, a leader stayed leader and committed nothing.
+    /// Otherwise a leader could stay leader and commit nothing.
     #[tokio::test]
     async fn a_panic_in_a_watched_task_ends_the_node() {
         let end = NodeEnd::default();

@@ -293,7 +293,8 @@ mod tests {
         }
     }
 
-    /// Past bug: a write that got no thread kept its write slot, and ran after its client had left.
+    /// A write that gets no thread must free its write slot, and must not run after its client has
+    /// left.
     #[test]
     fn work_without_a_thread_is_dropped() {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -305,7 +306,8 @@ mod tests {
         assert_eq!(Arc::strong_count(&slot), 1);
     }
 
-    /// Past bug: a panic in a lane ended the process, even when an application embedded the node.
+    /// A panic in a lane must not end the process, which may be an application that embeds the
+    /// node.
     #[test]
     fn a_panic_ends_one_job_only() {
         for executor in [Executor::Threads, Executor::Inline] {

@@ -150,7 +150,6 @@ fn addresses_that_are_none() {
     );
 }
 
-/// Past bug: a line break in a value split the error into two lines.
 #[test]
 fn an_error_has_one_line() {
     let line = error(|c| c.address = "a\nb".into());

@@ -465,7 +465,6 @@ mod tests {
         assert!(disk.available_bytes().unwrap() > 0);
     }
 
-    /// Past bug: every user of the machine could read every database.
     #[test]
     fn only_the_owner_reads_a_data_directory() {
         use std::os::unix::fs::PermissionsExt as _;

@@ -63,7 +63,7 @@ fn content(tables: &Tables) -> impl PartialEq + std::fmt::Debug + use<> {
     (is_on, users, admins, grant_count, tokens, expiries)
 }
 
-/// Past bug: each new token made every member read all users and tokens again.
+/// A new token must not make every member read all users and tokens again.
 #[test]
 fn a_change_reads_only_its_own_rows() {
     let stored = Stored::new();

@@ -578,7 +578,7 @@ mod tests {
         }
     }
 
-    /// Past bug: a follower that lacked gigabytes said that it was healthy.
+    /// A follower that is far behind must not say that it is healthy.
     #[test]
     fn a_copy_is_judged_by_its_age() {
         let (mut age, start) = (CopyAge::default(), Instant::now());

@@ -395,9 +395,8 @@ mod tests {
         assert!(manager.note_away(&members, &silences, joined + AWAY_AFTER * 2).is_some());
     }
 
-    /// Past bug: the only voter in failure domain 2 once did not send its description. The role
-    /// manager assumed domain 0 for that voter, and promoted another member to have a voter in
-    /// domain 2. When the description arrived again, the role manager undid the promotion.
+    /// The only voter in failure domain 2 fails to send its description once. If the role manager
+    /// forgot that domain, it would promote another member, and undo that at the next description.
     #[test]
     fn a_member_that_does_not_answer_for_once_is_what_it_was() {
         let member = |id| MemberInfo { id, address: format!("a:{id}"), role: Role::Voter };

@@ -284,8 +284,8 @@ mod tests {
         assert_eq!(settled(all, TARGETS), "VVVSS.", "each has its own: nothing to change");
     }
 
-    /// Past bug: a new leader had no description of two voters yet, and assumed one domain for
-    /// both. The leader promoted a member to cover a domain that had a voter already.
+    /// A new leader has no description of two voters yet. It must not promote a member to cover a
+    /// domain that one of them may be in.
     #[test]
     fn a_voter_that_has_not_said_where_it_is_may_be_anywhere() {
         let mut all = members("VVV-");

@@ -119,8 +119,8 @@ mod tests {
         }
     }
 
-    /// Past bug: a leader's machine was suspended for a minute, and its clock stopped. Afterwards
-    /// the node still trusted its lease, though another node had led for most of that minute.
+    /// A leader's machine is suspended for a minute, and its clock stops. Another node may have led
+    /// meanwhile, so the lease is void.
     #[test]
     fn what_a_quorum_said_before_the_machine_slept_counts_no_more() {
         let ms = Duration::from_millis;

@@ -372,7 +372,7 @@ mod tests {
         client
     }
 
-    /// Past bug: a program ignored the first error, and its later statements committed one by one.
+    /// If a program ignores the first error, its later statements must not commit one by one.
     #[test]
     fn an_ended_transaction_stays_ended_until_the_client_ends_it() {
         for (end, runs) in [("ROLLBACK", Some(false)), ("COMMIT", None), ("end;", None)] {
@@ -407,8 +407,8 @@ mod tests {
         assert!(matches!(client, ClientTransaction::Ended { .. }));
     }
 
-    /// Past bug: a failed BEGIN counted as an open transaction. The client had no transaction, but
-    /// got the error "send ROLLBACK first".
+    /// After a failed BEGIN the client has no transaction, so it must not get "send ROLLBACK
+    /// first".
     #[test]
     fn a_begin_that_failed_leaves_nothing_to_end() {
         assert_eq!(Ending::of("BEGIN", true), Ending::Alone);

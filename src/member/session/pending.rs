@@ -232,10 +232,9 @@ mod tests {
         PendingVersions { seen: vec![Seen { version, epoch }], ..PendingVersions::default() }
     }
 
-    /// Past bug: a request with two statements inserted a row. Its second statement, an UPDATE
-    /// without a matching row, ran on top of another session's insert. The answer "0 rows changed"
-    /// was sent when the request's own row was applied. The other session's row could still be
-    /// dropped.
+    /// A request inserts a row. Its second statement, an UPDATE without a matching row, runs on top
+    /// of another session's insert. The answer "0 rows changed" must wait for that insert too,
+    /// which could still be dropped.
     #[test]
     fn a_later_statement_that_changed_nothing_is_waited_for_too() {
         let mut pending = PendingVersions { published: vec![published(5, 1)], ..seen(5, 1) };
@@ -244,7 +243,7 @@ mod tests {
         assert_eq!(pending.seen_beyond_published(), [Seen { version: 7, epoch: 1 }]);
     }
 
-    /// Past bug: after a rewind between two statements, the second version replaced the first one.
+    /// After a rewind between two statements, the second version must not replace the first one.
     #[test]
     fn what_was_seen_before_a_rewind_is_not_forgotten() {
         let mut pending = seen(7, 1);

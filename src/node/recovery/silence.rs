@@ -150,9 +150,9 @@ mod tests {
     use quire_fake_disk::FakeDisk;
     use quire_store::log::{Entry, EntryKind, Log, LogId, LogOptions};
 
-    /// Past bug: a founder lost the log entries that had made other nodes voters. So the founder
-    /// knew no other voter, and asked for `--accept-loss`. With that flag the founder would have
-    /// led alone, while the other voters elected a second leader.
+    /// A founder loses the log entries that made other nodes voters, so it knows no other voter. It
+    /// must not ask for `--accept-loss`. With that flag it would lead alone, while the other voters
+    /// elect a second leader.
     #[test]
     fn a_listed_member_may_be_a_voter() {
         let fall_silent = |others: &[u64], accept_loss, join| {
@@ -174,7 +174,7 @@ mod tests {
             fall_silent(&[2], true, vec![]).unwrap_err().is_configuration(),
             "an operator has decided"
         );
-        // Past bug: the node asked for `--join`, although the operator had given it.
+        // The node must not ask for `--join` if the operator has given it.
         assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
         // `--accept-loss` does not end the silence of a node that does not know the voters.
         let disk = FakeDisk::new();

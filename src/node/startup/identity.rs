@@ -166,8 +166,8 @@ mod tests {
     use super::*;
     use quire_fake_disk::FakeDisk;
 
-    /// Past bug: a digit in `node.toml` changed while the node was stopped. The node started as
-    /// node 3, but the cluster already had a node 3. Two nodes voted with one id.
+    /// A changed digit in `node.toml` could give a node the id of another. Two nodes would vote
+    /// with one id.
     #[test]
     fn a_changed_bit_is_refused() {
         let disk = FakeDisk::new();

@@ -392,8 +392,8 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
     cluster.stop().await;
 }
 
-/// Past bug: a leader with stopped followers kept more than one processor busy. Each connection was
-/// refused at once, and openraft dialed again without a pause.
+/// A stopped follower refuses each connection at once. Without a pause, openraft would dial again
+/// at once and keep a processor busy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_followers_dials_them_now_and_then() {
     /// Limit of dials per second. Replication dials every 400 ms, and heartbeats every 100 ms. That

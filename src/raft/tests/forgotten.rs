@@ -279,8 +279,8 @@ fn explore(rule: Rule) -> Result<usize, String> {
     Ok(seen.len())
 }
 
-/// Past bug: a node restored from a backup voted and acknowledged as before. One term had two
-/// leaders, and acknowledged rows were lost.
+/// If a node restored from a backup voted and acknowledged as before, one term could have two
+/// leaders, and acknowledged rows could be lost.
 #[test]
 #[ignore = "long"]
 fn a_member_that_forgot_is_silent_until_its_vote_is_taken_away() {

@@ -73,9 +73,9 @@ async fn big_entries_are_read_in_pages() {
     assert_eq!(indices, (3..count).collect::<Vec<_>>());
 }
 
-/// Past bug: a follower's log failed and refused later entries. The cluster committed these
-/// entries, and openraft asked the state machine to apply them. The log returned an empty stream,
-/// so they counted as applied. A read then missed their changes.
+/// A follower's log fails and refuses later entries. The cluster commits them, and openraft asks
+/// the state machine to apply them. With an empty stream they would count as applied, and a read
+/// would miss their changes.
 #[tokio::test]
 async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     let disk = FakeDisk::unrecorded();
@@ -94,8 +94,7 @@ async fn what_a_failed_log_refused_is_not_streamed_as_if_it_were_nothing() {
     assert_eq!(whole.into_iter().filter(|entry| entry.is_ok()).count(), 3);
 }
 
-/// Past bug: a leader that had lost committed entries made its followers drop them too.
-/// Acknowledged rows were lost, and no node logged an error.
+/// If the followers dropped them too, acknowledged rows would be lost without an error.
 #[tokio::test]
 async fn committed_entries_are_not_dropped_for_a_leader_that_lost_them() {
     let disk = Arc::new(FakeDisk::unrecorded());

@@ -269,8 +269,8 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     assert_eq!(room.load(Ordering::SeqCst), 4_321_000);
 }
 
-/// Past bug: a follower with a full disk restarted far behind, and accepted 32 MiB at once. That
-/// used up the space that its next start needed.
+/// A follower with a full disk restarts far behind. Many appends at once would use up the space
+/// that its next start needs.
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_takes_one_append_at_a_time() {
     let (handler, door, hooks) = handler(2, CLUSTER, true);
@@ -283,8 +283,8 @@ async fn a_full_disk_takes_one_append_at_a_time() {
     assert_eq!(*door.handed.lock(), [1]);
 }
 
-/// Past bug: a newer member sent an unknown command. The command entered the log, could not be
-/// applied, and made the node exit at each start.
+/// A newer member sends an unknown command. In the log it could not be applied, and would make the
+/// node exit at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
     let (handler, door, _) = handler(2, CLUSTER, true);
@@ -388,9 +388,8 @@ async fn only_one_peer_pauses_at_a_time() {
     assert_ne!(one, other);
 }
 
-/// Past bug (simulation seed 20701): a member lost its log and got a snapshot. The leader's old
-/// stream of appends kept looking for entries that were purged, and sent only empty requests. The
-/// member never caught up.
+/// A member loses its log and gets a snapshot. The leader's old stream of appends looks for purged
+/// entries, and sends only empty requests. It must end, or the member would never catch up.
 #[tokio::test(start_paused = true)]
 async fn a_session_ends_when_its_entries_are_purged() {
     let (handler, ..) = handler(2, CLUSTER, true);
@@ -478,10 +477,9 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
     identity
 }
 
-/// Past bug: a voter lost its data and returned with the same id. Any connection made it join the
-/// cluster, and it voted a second time. Now a connection for votes and other requests never makes a
-/// node join; one for appends or snapshots does. A node that is listed as a voter never joins this
-/// way.
+/// A voter that loses its data and returns with the same id must not vote a second time. So a
+/// connection for votes and other requests never makes a node join; one for appends or snapshots
+/// does. A node that is listed as a voter never joins this way.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     let (handler, door, _) = handler(2, 0, true);
@@ -582,8 +580,7 @@ async fn a_restarted_node_takes_no_part_in_elections() {
     }
 }
 
-/// Past bug: any computer that reached the port could ask for votes. A request with the highest
-/// possible term made every node exit.
+/// Any computer may reach the port. A vote in the highest possible term would make every node exit.
 #[tokio::test]
 async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
@@ -806,8 +803,8 @@ async fn a_receiver_that_refuses_says_why() {
     assert!(error.contains("this disk is too small"), "{error}");
 }
 
-/// Past bug (simulation seed 30664): the receiver's last answer was lost, and the leader waited a
-/// minute for it. The quorum needed that member, so all writes waited too.
+/// The receiver's last answer is lost. If the quorum needs that member, all writes wait as long as
+/// the leader does.
 #[tokio::test(start_paused = true)]
 async fn a_silent_receiver_of_a_snapshot_is_given_up_soon() {
     let (near, _silent) = tokio::io::duplex(1 << 20);

@@ -459,7 +459,7 @@ mod tests {
         assert!(taken.clients == 0 && taken.by_address.is_empty() && taken.sockets.is_empty());
     }
 
-    /// Past bug: idle connections stayed open until no file descriptor was left.
+    /// Otherwise idle connections would use up all file descriptors.
     #[tokio::test(start_paused = true)]
     async fn the_longest_silent_socket_makes_room() {
         let sockets = Sockets::new(1, 0);

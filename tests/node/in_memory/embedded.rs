@@ -52,7 +52,7 @@ async fn an_application_calls_its_node_without_a_socket() {
     node.stop().await;
 }
 
-/// Past bug: a SELECT of 6 s blocked the only thread of an application's runtime.
+/// The application's runtime has only one thread, which the SELECT must not block.
 #[tokio::test]
 async fn a_long_select_does_not_stop_the_application() {
     const ENDLESS: &str =
@@ -77,7 +77,6 @@ async fn a_long_select_does_not_stop_the_application() {
     node.stop().await;
 }
 
-/// Past bug: an internal error of a node ended the application's process, without a log message.
 #[test]
 fn a_bug_ends_the_node_and_not_the_application() {
     let said = run_alone("in_memory::embedded::subprocess_a_node_finds_a_bug", &[]);
@@ -129,9 +128,9 @@ fn used() -> (usize, usize) {
     (count("/proc/self/task"), count("/proc/self/fd"))
 }
 
-/// Past bugs: a stopped member could not start again in the same process. The connections from its
-/// peers still held its log, its databases and the lock of its directory. Also, a member that was
-/// dropped, or cancelled while starting or stopping, left its threads running.
+/// A stopped member can start again in the same process. So the connections from its peers must not
+/// hold its log, its databases or the lock of its directory. A member also leaves no threads if it
+/// is dropped, or cancelled while starting or stopping.
 #[test]
 fn a_member_that_comes_and_goes_leaves_nothing() {
     run_alone("in_memory::embedded::subprocess_a_member_comes_and_goes", &[]);
@@ -156,7 +155,7 @@ fn run_alone(test: &str, environment: &[(&str, &str)]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// Past bug: a node that could start no thread aborted the application's process.
+/// It must not abort the application's process.
 #[test]
 fn a_node_without_threads_returns_an_error() {
     // No system grants a stack of this size, so every attempt to start a thread fails.
@@ -189,7 +188,6 @@ fn threads_outside_the_file_pool() -> usize {
     others
 }
 
-/// Past bug: each database had threads of its own.
 #[test]
 #[ignore = "long"]
 fn ten_thousand_databases_need_no_more_threads_than_one() {
@@ -375,8 +373,8 @@ async fn subprocess_a_leader_comes_and_goes() {
     assert_eq!(consensus_blocked(), 0, "consensus used SQLite, a file or a session's socket");
 }
 
-/// Past bug: a founder lost its data and was admitted again. It replayed an old membership in
-/// which it was the only voter. It led the next term, although the cluster had a leader.
+/// A founder that loses its data and is admitted again replays an old membership, in which it is
+/// the only voter. It must not lead on that ground, because the cluster has a leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lacks_entries_does_not_lead() {
     let dir = tempfile::tempdir().unwrap();

@@ -41,9 +41,8 @@ impl RowSink for Slices {
     }
 }
 
-/// A query reads its rows in slices, the disk fails, and SQLite rolls the transaction back. Past
-/// bug: the session did not notice the rollback, and committed the next INSERT as a transaction of
-/// its own.
+/// A query reads its rows in slices, the disk fails, and SQLite rolls the transaction back. The
+/// session must notice the rollback, and not commit the next INSERT as a transaction of its own.
 #[tokio::test(start_paused = true)]
 async fn a_query_in_slices_ends_its_transaction() {
     let disk = FakeDisk::unrecorded();
@@ -73,8 +72,8 @@ async fn a_query_in_slices_ends_its_transaction() {
     alone.stop_all().await;
 }
 
-/// Past bug: on a busy node, a PRAGMA ran on a thread for queries. The session did not notice its
-/// setting, and the next client got the connection with it.
+/// On a busy node, a PRAGMA may run on a thread for queries. The session must notice its setting
+/// there too, or the next client would get the connection with it.
 #[tokio::test(start_paused = true)]
 async fn a_setting_stays_with_its_session() {
     let mut alone = Trio::on([(1, FakeDisk::unrecorded())].into());
@@ -111,7 +110,7 @@ async fn rewind_in_term(trio: &Trio, member: &Arc<Member>) {
 }
 
 /// The leader rewinds while transactions are open, and then accepts writes again in the same term.
-/// Past bug: a session's first statement after the rewind always failed, even a ROLLBACK.
+/// A ROLLBACK must succeed, even as a session's first statement after the rewind.
 #[tokio::test(start_paused = true)]
 async fn a_rewind_ends_transactions_in_the_same_term() {
     let trio = Trio::start().await;
@@ -144,9 +143,9 @@ async fn a_rewind_ends_transactions_in_the_same_term() {
     trio.stop_all().await;
 }
 
-/// Go's `database/sql` reuses a connection after a COMMIT, even if the COMMIT failed. Past bug:
-/// SQLite kept the failed transaction open. Later writes ran inside that transaction, so they were
-/// acknowledged but never committed.
+/// Go's `database/sql` reuses a connection after a COMMIT, even if the COMMIT failed. If the failed
+/// transaction stayed open, later writes would run inside it. They would be acknowledged but never
+/// committed.
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_fails_ends_the_transaction() {
     let mut alone = Trio::on([(1, FakeDisk::unrecorded())].into());
@@ -211,8 +210,8 @@ impl Bare {
 }
 
 /// A client sends a whole transaction before it reads answers, and BEGIN fails with "not leader".
-/// Past bug: the node then accepted writes again in the same term, and committed each of the
-/// remaining statements separately.
+/// The node then accepts writes again in the same term. It must not commit the remaining statements
+/// one by one.
 #[tokio::test(start_paused = true)]
 async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again() {
     let trio = Trio::start().await;
@@ -238,8 +237,8 @@ async fn what_follows_not_leader_is_refused_until_the_database_is_opened_again()
     trio.stop_all().await;
 }
 
-/// Past bug: a rewind dropped a session's temp triggers and pragmas without an error. The session's
-/// next writes succeeded, but ran without these triggers and pragmas.
+/// A rewind drops a session's temp triggers and pragmas. The session's next writes must fail, and
+/// not run without them.
 #[tokio::test(start_paused = true)]
 async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
     let trio = Trio::start().await;
@@ -259,8 +258,8 @@ async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
     trio.stop_all().await;
 }
 
-/// Past bug: a script committed a row, and the leader lost its quorum before the script's next
-/// read. The answer was "not leader", so the client sent the script again and wrote the row twice.
+/// A script commits a row, and the leader loses its quorum before the script's next read. After
+/// "not leader", the client would send the script again and write the row twice.
 #[tokio::test(start_paused = true)]
 async fn a_script_that_has_committed_is_never_called_not_executed() {
     let trio = Trio::start().await;

@@ -31,8 +31,8 @@ async fn create_many(member: &Arc<Member>) {
     }
 }
 
-/// Past bug: each insert made the node check all its databases for pending deltas. The background
-/// tasks for free space, checkpoints and damage also visited all databases, several times a second.
+/// An insert must not make the node check all its databases for pending deltas. The background
+/// tasks for free space, checkpoints and damage need to visit only the changed ones.
 #[tokio::test(start_paused = true)]
 async fn an_insert_costs_the_same_among_ten_thousand_databases() {
     let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
@@ -80,7 +80,7 @@ async fn an_insert_costs_the_same_among_ten_thousand_databases() {
     trio.stop_all().await;
 }
 
-/// Past bug: with 128 open databases, the next one closed the connections of all unused ones.
+/// At the limit of open databases, the next one closes only one unused database.
 #[tokio::test(start_paused = true)]
 async fn the_least_recently_used_database_is_closed_first() {
     let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));
@@ -107,7 +107,7 @@ async fn the_least_recently_used_database_is_closed_first() {
     trio.stop_all().await;
 }
 
-/// Past bug: each pause and each drop wrote the record of all databases.
+/// The record lists all databases. With many of them, not every pause or drop may write it.
 #[tokio::test(start_paused = true)]
 async fn a_large_record_is_written_less_often() {
     let mut trio = Trio::on(BTreeMap::from([(1, FakeDisk::unrecorded())]));

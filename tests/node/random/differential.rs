@@ -338,8 +338,7 @@ fn run_seed(seed: u64) -> Result<(), String> {
     Err(explain(seed, &script, &found))
 }
 
-/// Past bugs that a separate fuzzer found: counters after an error, `OR FAIL` with RETURNING, and
-/// schema pragmas differed from SQLite's.
+/// The comparison includes counters after an error, `OR FAIL` with RETURNING, and schema pragmas.
 #[test]
 fn a_node_answers_as_sqlite_does() {
     if let Some(seed) = number("QUIRE_SEED") {

@@ -35,8 +35,7 @@ pub async fn ensure(node: Builder) -> Result<Status, String> {
     node.build().ensure_schema("", dir()).await.map_err(|error| error.to_string())
 }
 
-/// Past bug: the gate's own tables had common names. So an application's update failed with "table
-/// tasks already exists".
+/// The gate's own tables must leave names such as `tasks` to the application's updates.
 #[tokio::test]
 async fn an_application_may_use_any_common_name() {
     let database = local();
@@ -64,8 +63,8 @@ async fn a_baseline_skips_updates_only_where_there_are_tables() {
     assert_eq!(error, "the baseline is 3, but there are only 2 updates");
 }
 
-/// Past bug: the gate compared only the numbers of the updates, not their texts. So after an
-/// applied update was edited, new databases got a different schema than existing databases.
+/// The gate compares the texts of the updates, not only their numbers. An edit of an applied update
+/// would give new databases another schema than existing ones.
 #[tokio::test]
 async fn an_edited_update_is_refused() {
     let database = local();
@@ -100,8 +99,8 @@ async fn old_tables_are_renamed_when_no_node_needs_their_names() {
     trio.stop_all().await;
 }
 
-/// The gate makes a backup before a migration only if a single node uses the database. Past bug: a
-/// node with a `Registration` counted as a cluster even if it was alone, so it made no backup.
+/// The gate makes a backup before a migration only if a single node uses the database. A node that
+/// is alone counts as single, even with a `Registration`.
 #[tokio::test]
 async fn a_lone_node_copies_its_database_before_a_migration() {
     let (temporary, disk) = (tempfile::tempdir().unwrap(), FakeDisk::new());
@@ -113,7 +112,7 @@ async fn a_lone_node_copies_its_database_before_a_migration() {
     assert!(disk.exists("global.bak").unwrap());
 }
 
-/// Past bug: without a leader, the calls in this test returned only after 167 s.
+/// Without a leader, the retries inside a call must not add up their timeouts.
 #[tokio::test(start_paused = true)]
 async fn each_call_has_one_deadline() {
     let trio = Trio::start().await;

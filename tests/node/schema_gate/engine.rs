@@ -43,9 +43,8 @@ async fn new_from_map() {
     assert_eq!(missing, "updates map misses version 2: u is number 3");
 }
 
-/// Statements get a timeout of an hour only after a change of the schema has begun. Past bug: the
-/// gate's checks had that timeout too. After a lost answer, the gate stayed closed for an hour
-/// although all nodes were running.
+/// Statements get a timeout of an hour only after a change of the schema has begun. If the gate's
+/// checks had that timeout too, a lost answer would keep the gate closed for an hour.
 #[tokio::test]
 async fn only_an_update_is_waited_for_patiently() {
     const SHORT: Duration = Duration::from_secs(60);

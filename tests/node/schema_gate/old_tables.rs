@@ -20,8 +20,7 @@ async fn has_prefix(database: &Arc<dyn Database>) -> bool {
     tables(&**database).await.contains(&"quire_schema_modules".to_owned())
 }
 
-/// Past bug: the node exited with `failed to rename the gate's tables`, or with `choose another
-/// name` for an update that was already applied.
+/// The node must start, although an update that is already applied has taken such a name.
 #[tokio::test(start_paused = true)]
 async fn an_application_keeps_its_table_with_a_name_of_the_gate() {
     let trio = Trio::start().await;
@@ -67,7 +66,8 @@ async fn a_renaming_that_fails_does_not_stop_the_start() {
     trio.stop_all().await;
 }
 
-/// Past bug: these updates failed with `no such table`, or left tables that refused each insert.
+/// Without them, these updates would fail with `no such table`, or leave tables that refuse each
+/// insert.
 #[tokio::test(start_paused = true)]
 async fn updates_get_the_tables_that_they_use() {
     let trio = Trio::start().await;
@@ -135,7 +135,6 @@ async fn updates_that_work_with_the_prefix_keep_it() {
     assert!(tables(&*database).await.is_empty());
 }
 
-/// Past bug: `cannot modify nodes because it is a view`.
 #[tokio::test(start_paused = true)]
 async fn the_view_of_the_nodes_can_be_written() {
     let trio = Trio::start().await;

@@ -309,9 +309,8 @@ async fn backup_of_a_replicated_database() {
     trio.stop_all().await;
 }
 
-/// Past bug (simulation seed 20983): a node lost its network while it only checked the levels. Its
-/// transaction had no time limit and kept the write slot. So no other node could pass the gate, and
-/// no client could write.
+/// A node loses its network while it only checks the levels. Its transaction needs a time limit. If
+/// it kept the write slot, no other node could pass the gate, and no client could write.
 #[tokio::test(start_paused = true)]
 async fn a_node_that_vanishes_during_its_check_blocks_no_writer() {
     let trio = Trio::start().await;
@@ -334,8 +333,8 @@ async fn a_node_that_vanishes_during_its_check_blocks_no_writer() {
     trio.stop_all().await;
 }
 
-/// Past bug: a migration that blocked other writers was rolled back after 30 s, or after 3 s
-/// without a statement. Every retry failed in the same way.
+/// The time limits of ordinary transactions do not apply, even if other writers wait. Every retry
+/// of the migration would reach them again.
 #[tokio::test(start_paused = true)]
 #[ignore = "long"]
 async fn a_migration_takes_as_long_as_it_takes() {

@@ -1,6 +1,6 @@
-//! Updates rebuild a parent table, in the ways of SQLite's manual and of migration tools. Past bug:
-//! `PRAGMA foreign_keys = OFF` did nothing in the migration's transaction, so all child rows were
-//! deleted.
+//! Updates rebuild a parent table, in the ways of SQLite's manual and of migration tools. The child
+//! rows must stay, although in SQLite `PRAGMA foreign_keys = OFF` does nothing inside a
+//! transaction.
 
 use std::sync::Arc;
 

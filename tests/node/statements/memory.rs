@@ -40,8 +40,8 @@ fn is_out_of_memory(failure: &Failure) -> bool {
     }
 }
 
-/// Past bug: a client filled an attached `:memory:` database until the kernel killed the leader.
-/// The same then happened to each new leader.
+/// Without a limit, a client could fill an attached `:memory:` database until the kernel kills the
+/// leader, and then each new leader.
 #[tokio::test(start_paused = true)]
 async fn a_greedy_client_is_refused_and_the_others_write_on() {
     let (trio, mut modest) = small().await;
@@ -78,8 +78,8 @@ async fn a_greedy_client_is_refused_and_the_others_write_on() {
     assert!(used < 16 << 20, "{used} bytes are in use without a client");
 }
 
-/// Past bug: a connection cached its last 64 prepared statements, whatever their size. Forty
-/// statements of 10 MB each used 1.2 GB, even after the client had gone.
+/// A connection caches its last 64 prepared statements. Large ones would hold much memory, even
+/// after the client has gone.
 #[tokio::test(start_paused = true)]
 #[ignore = "long"]
 async fn large_texts_are_not_kept() {
@@ -118,7 +118,7 @@ async fn without_each_allocation(
     }
 }
 
-/// Past bug: a client got "out of memory" for a row that was committed.
+/// A client must never get "out of memory" for a row that is committed.
 #[tokio::test(start_paused = true)]
 async fn a_statement_without_memory_is_done_or_refused() {
     let (_trio, mut session) = session().await;
@@ -153,9 +153,8 @@ async fn a_statement_without_memory_is_done_or_refused() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// When an allocation fails, SQLite may roll the whole transaction back, even during a read. Past
-/// bug: the client's later statements then ran outside a transaction, and were committed one by
-/// one.
+/// When an allocation fails, SQLite may roll the whole transaction back, even during a read. The
+/// client's later statements must not then be committed one by one.
 #[tokio::test(start_paused = true)]
 async fn a_transaction_without_memory_is_whole_or_gone() {
     let (_trio, mut session) = session().await;
@@ -201,7 +200,7 @@ async fn a_transaction_without_memory_is_whole_or_gone() {
     assert_eq!(ask(&mut session, "PRAGMA integrity_check").await.unwrap(), "ok");
 }
 
-/// Past bug: a blob of 50 MiB was in memory seven times. Here one client may use 64 of the 128 MiB.
+/// One client may use 64 of the 128 MiB, so a second copy of the blob of 50 MiB would not fit.
 #[tokio::test(start_paused = true)]
 async fn a_large_parameter_is_in_memory_once() {
     let configure = |config: &mut Config| config.limits.memory = Some(128 << 20);
@@ -215,7 +214,7 @@ async fn a_large_parameter_is_in_memory_once() {
     assert_eq!(found, "2|52428800");
 }
 
-/// Past bug: each database had its own 128 MiB for pages, so ten of them exhausted the machine.
+/// If each database had its own 128 MiB for pages, ten of them could exhaust the machine.
 #[tokio::test(start_paused = true)]
 async fn ten_databases_share_the_memory_for_pages() {
     // Prevents checkpoints during the test.

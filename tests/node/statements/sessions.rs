@@ -7,8 +7,8 @@ async fn another(trio: &Trio) -> Session {
     Session::new(trio.member(1).clone(), database)
 }
 
-/// Past bugs: after a failed statement, `changes()` returned the count of the previous statement.
-/// `total_changes()` lacked the rows that `OR FAIL` had kept.
+/// After a failed statement, `changes()` is the count of that statement, not of the previous one.
+/// `total_changes()` includes the rows that `OR FAIL` has kept.
 #[tokio::test(start_paused = true)]
 async fn counters_after_a_statement_that_failed() {
     let (trio, mut session) = session().await;
@@ -36,9 +36,8 @@ async fn counters_after_a_statement_that_failed() {
     trio.stop_all().await;
 }
 
-/// Past bug: after another session's schema change, `SELECT 1` after BEGIN took the transaction's
-/// snapshot. After any commit of another session, the transaction's first write then failed with
-/// SQLITE_BUSY_SNAPSHOT (517).
+/// This holds even after another session's schema change. With an early snapshot, any commit of
+/// another session would make the transaction's first write fail with SQLITE_BUSY_SNAPSHOT (517).
 #[tokio::test(start_paused = true)]
 async fn a_statement_that_reads_no_table_takes_no_snapshot() {
     let (trio, mut session) = session().await;
@@ -55,8 +54,7 @@ async fn a_statement_that_reads_no_table_takes_no_snapshot() {
     trio.stop_all().await;
 }
 
-/// Past bug: a transaction on an old version got SQLITE_BUSY_SNAPSHOT (517) for any statement that
-/// might write. That included invalid statements, and writes to temporary tables.
+/// Invalid statements and writes to temporary tables must not get SQLITE_BUSY_SNAPSHOT (517).
 #[tokio::test(start_paused = true)]
 async fn an_old_snapshot_refuses_only_writes_to_the_database() {
     let (trio, mut session) = session().await;
@@ -77,10 +75,9 @@ async fn an_old_snapshot_refuses_only_writes_to_the_database() {
     trio.stop_all().await;
 }
 
-/// A request id lets the node recognize a repeated request. Past bug: for a BEGIN with such an id,
-/// the node looked the id up in the database, inside the new transaction. That read took the
-/// snapshot too early. So the first write failed with SQLITE_BUSY_SNAPSHOT (517) if another session
-/// had committed meanwhile.
+/// A request id lets the node recognize a repeated request. For a BEGIN with such an id, the lookup
+/// must not take the new transaction's snapshot. The first write would fail with
+/// SQLITE_BUSY_SNAPSHOT (517) if another session had committed meanwhile.
 #[tokio::test(start_paused = true)]
 async fn a_deferred_transaction_with_an_id_takes_its_snapshot_late() {
     let (trio, mut session) = session().await;
@@ -94,8 +91,7 @@ async fn a_deferred_transaction_with_an_id_takes_its_snapshot_late() {
     trio.stop_all().await;
 }
 
-/// Past bug: for each statement of a request, SQLite copied the whole rest of the request's text.
-/// So 50,000 INSERTs took 24 s.
+/// SQLite must not copy the whole rest of the request's text for each statement.
 #[tokio::test(start_paused = true)]
 async fn a_request_of_many_statements_takes_time_in_proportion() {
     let (trio, mut session) = session().await;
@@ -110,7 +106,7 @@ async fn a_request_of_many_statements_takes_time_in_proportion() {
 }
 
 /// The statements that well-known frameworks and drivers send after connecting, with the expected
-/// answers. Past bug: the node refused `PRAGMA journal_mode=WAL` and most of the other statements.
+/// answers.
 #[tokio::test(start_paused = true)]
 async fn the_first_statements_of_known_programs_pass() {
     /// Accepts any answer, for statements where the answer depends on the version of SQLite.
@@ -270,10 +266,9 @@ async fn the_first_statements_of_known_programs_pass() {
     trio.stop_all().await;
 }
 
-/// Past bugs: SQLite reports `PRAGMA optimize` as read-only although it may write. So it ran
-/// without the write slot, and failed with SQLITE_READONLY or SQLITE_BUSY.
-/// `PRAGMA incremental_vacuum` returns a row for each freed page. It stopped at the first row, so
-/// it freed only one page.
+/// SQLite reports `PRAGMA optimize` as read-only although it may write, so it needs the write slot.
+/// `PRAGMA incremental_vacuum` returns a row for each freed page. If it stopped at the first row,
+/// it would free only one page.
 #[tokio::test(start_paused = true)]
 async fn pragmas_that_write_have_the_write_slot_and_run_to_their_end() {
     let (trio, mut session) = session().await;
@@ -307,8 +302,7 @@ async fn another_session(trio: &Trio) -> Session {
     Session::new(trio.member(1).clone(), database)
 }
 
-/// Past bug: a transaction kept the write slot although it had written only to a temp table, or
-/// nothing. All other writers got "database is locked".
+/// A transaction that has written only to a temp table, or nothing, must not block other writers.
 #[tokio::test(start_paused = true)]
 async fn a_transaction_that_does_not_write_gives_the_write_slot_back() {
     let (trio, mut idle) = session().await;
@@ -333,9 +327,9 @@ async fn a_transaction_that_does_not_write_gives_the_write_slot_back() {
     trio.stop_all().await;
 }
 
-/// Past bug: `describe`, which only prepares a statement, took the transaction's snapshot. The
-/// transaction then waited for another writer. After that writer's commit the snapshot was old, so
-/// the write failed with SQLITE_BUSY_SNAPSHOT (517).
+/// `describe` only prepares a statement, and must not take the transaction's snapshot. After the
+/// other writer's commit that snapshot would be old, and the write would fail with
+/// SQLITE_BUSY_SNAPSHOT (517).
 #[tokio::test(start_paused = true)]
 async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
     let (trio, mut first) = session().await;
@@ -355,8 +349,8 @@ async fn a_first_write_waits_for_the_write_slot_before_it_takes_its_snapshot() {
     trio.stop_all().await;
 }
 
-/// Past bug: a text with a NUL inside was cut at the NUL, even for Quire's own client. Clients of
-/// dqlite get a blob, because in their protocol a NUL ends a text.
+/// Quire's own client gets the whole text. Clients of dqlite get a blob, because in their protocol
+/// a NUL ends a text.
 #[tokio::test(start_paused = true)]
 async fn a_text_with_a_nul_inside_is_whole_for_our_driver() {
     let (trio, _) = session().await;

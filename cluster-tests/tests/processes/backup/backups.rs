@@ -51,7 +51,7 @@ async fn wait_for_concern(cluster: &Cluster, fails: bool) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a follower that still knew the dead leader refused a download at once.
+/// The follower still takes the dead node for the leader when the downloads arrive.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_download_waits_for_the_next_leader() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -185,8 +185,8 @@ async fn a_schedule_with_an_unusable_destination_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// Past bugs, found by a tester. A cron job made a backup of a database that was dropped and opened
-/// again, and `--keep 1` removed the only useful backup. Two backups in one second got one name.
+/// Two backups in one second get different names. If a database is dropped and created again,
+/// `--keep 1` must not remove the only useful backup in favour of an empty one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_backup_never_destroys_the_last_useful_one() -> Result<()> {
     let cluster = CLUSTER.get().await?;

@@ -63,9 +63,9 @@ async fn every_member_gives_the_same_file_and_sqlite_opens_it() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `digest --deep` read all pages again at each attempt to compare the members. With a
-/// large database and constant writes, the command never finished. This database is too small to
-/// show that, so the test checks how many bytes a node reads.
+/// `digest --deep` must not read all pages again at each attempt to compare the members. With a
+/// large database and constant writes, it would never finish. This database is too small to show
+/// that, so the test checks how many bytes a node reads.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn pages_are_compared_while_others_write() -> Result<()> {

@@ -97,7 +97,7 @@ fn a_new_directory_without_a_word_on_what_it_is_for() {
     );
 }
 
-/// Past bug: the node removed any file that was at the path of its Unix socket.
+/// A node must not remove an ordinary file at the path of its Unix socket.
 #[test]
 fn a_file_at_the_address_is_kept() {
     let dir = tempfile::tempdir().unwrap();

@@ -141,7 +141,7 @@ async fn unusual_files_are_imported() -> Result<()> {
 /// An operator replaces a database several times, while clients read it on every member. No read
 /// fails. Each read sees the old or the new database, and never an older one again.
 ///
-/// Past bug: a read that began at the moment of a replacement got "not leader". A client of one
+/// A read that begins at the moment of a replacement must not get "not leader". A client of one
 /// member does not retry that.
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_see_the_old_or_the_new_database() -> Result<()> {
@@ -208,7 +208,7 @@ async fn a_bad_file_is_refused_in_one_line_and_changes_nothing() -> Result<()> {
     const MODULE: &str = "CREATE TABLE t(n); PRAGMA writable_schema = ON;
         INSERT INTO sqlite_schema
         VALUES('table', 'v', 'v', 0, 'CREATE VIRTUAL TABLE v USING unheard(a)')";
-    // Past bug: the check began at rowid 1 of the schema.
+    // The check must see every row of the schema, even one with a rowid below 1.
     const HIDDEN: &str = "CREATE TABLE _quire_requests(a); PRAGMA writable_schema = ON;
         UPDATE sqlite_schema SET rowid = -1";
     let cluster = CLUSTER.get().await?;
@@ -238,7 +238,7 @@ async fn a_bad_file_is_refused_in_one_line_and_changes_nothing() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: an import did not compare indexes with their tables, so queries missed rows. The
+/// An import compares indexes with their tables, because a stale index makes queries miss rows. The
 /// operator can still insist, and can restore a backup of that database.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_checks_as_much_as_integrity_check() -> Result<()> {
@@ -276,7 +276,6 @@ async fn an_import_checks_as_much_as_integrity_check() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: replacing a database ended the recording of its changes without a word.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_database_still_records_its_changes() -> Result<()> {
     const KEPT: &str = "SELECT seconds FROM _quire_changes_kept";

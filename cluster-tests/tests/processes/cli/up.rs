@@ -110,14 +110,13 @@ async fn a_cluster_comes_up_loses_a_node_stops_and_is_resumed() -> Result<()> {
     let status = wait_for("up to stop", async || Ok(up.child.try_wait()?)).await?;
     println!("stopped within {:?}", asked.elapsed());
     assert_eq!(status.code(), Some(0), "{}", up.printed());
-    // Past bug: all nodes stopped at once, so the leader waited four seconds for a successor.
+    // All nodes stop at once, so the leader must not wait for a successor.
     for id in 1..=3 {
         let log = std::fs::read_to_string(dir.join(format!("quire-data/{id}/node.log")))?;
         let last = log.rsplit_once("stopping").map_or("", |(_, last)| last);
         assert!(last.contains("the parent process ended"), "node {id}: {log}");
         assert!(!last.contains("no other node became leader"), "node {id}: {log}");
-        // Past bug: while the cluster was being founded, the last node to learn the cluster's id
-        // wrongly logged that it had lost its data.
+        // The last node to learn a new cluster's id must not log that it has lost its data.
         assert!(!log.contains("its data directory is empty"), "node {id}: {log}");
     }
     assert!(!pids.into_iter().any(runs));
@@ -145,8 +144,8 @@ async fn nodes_do_not_outlive_a_killed_up() -> Result<()> {
     next.wait_until_printed("leader  127.0.0.1:").await
 }
 
-/// Past bug: the directory of node 1 was lost, but `up` still started the node with `--bootstrap`.
-/// So node 1 founded a second cluster, while its address still belonged to the first cluster.
+/// The directory of node 1 is lost. `up` must not start that node with `--bootstrap`, because its
+/// address still belongs to the first cluster.
 #[tokio::test]
 async fn a_first_node_without_its_data_founds_no_second_cluster() -> Result<()> {
     let temp = tempfile::tempdir()?;
@@ -176,7 +175,6 @@ async fn a_first_node_without_its_data_founds_no_second_cluster() -> Result<()> 
     .await
 }
 
-/// Past bug: when one node could not start, `quire up` stopped the other two.
 #[tokio::test]
 async fn two_of_three_go_on_without_one_that_does_not_start() -> Result<()> {
     let temp = tempfile::tempdir()?;

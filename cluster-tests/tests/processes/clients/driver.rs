@@ -326,9 +326,8 @@ impl Hasty {
     }
 }
 
-/// Past bug: the answer to an abandoned call went to the next caller that used the same pooled
-/// connection. So callers got wrong rows and wrong acknowledgements. In this test, about 10,000
-/// calls have a very short timeout or are dropped early.
+/// The answer to an abandoned call must not go to the next caller on the same pooled connection.
+/// Here about 10,000 calls have a very short timeout or are dropped early.
 #[tokio::test]
 #[ignore = "long"]
 async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
@@ -379,9 +378,9 @@ async fn no_caller_gets_the_answer_of_an_abandoned_call() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a script switched foreign keys off, and the leader changed. The session continued on a
-/// new connection, where foreign keys were on again. So its DROP TABLE also deleted the rows of
-/// another table, through ON DELETE CASCADE.
+/// A script switches foreign keys off, and loses its connection. On a new connection they are on
+/// again. There its DROP TABLE would also delete the rows of another table, through ON DELETE
+/// CASCADE.
 #[tokio::test]
 async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -397,8 +396,7 @@ async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
         assert_eq!(session.execute(kept, ()).await.is_err(), kept == "SELECT nothing");
         assert_eq!(session.query_as::<i64>("PRAGMA foreign_keys", ()).await?, [0], "{kept}");
     }
-    // Past bug: in a session, a NUL byte cut off the rest of the statement. This DELETE would have
-    // run without its WHERE clause.
+    // If the NUL byte cut off the statement, this DELETE would run without its WHERE clause.
     session.execute("DELETE FROM child\0 WHERE id = 2", ()).await.err().context("a NUL")?;
     cluster.kill(1)?;
     cluster.restart(1)?;
@@ -410,8 +408,8 @@ async fn a_session_does_not_go_on_without_its_settings() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a script inserted a parent, and the leader changed. On the new connection
-/// `last_insert_rowid()` was 0, so the script stored a child without a parent.
+/// A script inserts a parent, and loses its connection. On a new connection `last_insert_rowid()`
+/// is 0, so the script would store a child without a parent.
 #[tokio::test]
 async fn a_session_does_not_use_the_counters_of_another_connection() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;

@@ -148,9 +148,8 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
     run(&mut cluster, dir.path(), &["metadata", "transfer", "members"]).await
 }
 
-/// Past bug: during a handover or a shutdown, the leader still reported itself as leader, but
-/// refused requests. With eight goroutines writing, 113 INSERTs failed in 16 handovers, and 56
-/// failed in 8 shutdowns.
+/// Eight goroutines write during handovers and shutdowns, and no INSERT may fail. A leader that
+/// refuses requests must not go on naming itself as leader.
 #[tokio::test]
 #[ignore = "long"]
 async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Result<()> {
@@ -164,8 +163,8 @@ async fn planned_handovers_and_stops_are_no_errors_of_the_application() -> Resul
     run(&mut cluster, dir.path(), &["moves"]).await
 }
 
-/// Past bug: after a pause of the leader, INSERTs with an unknown outcome got an error code that
-/// makes `database/sql` retry. So 69 of 55,609 rows existed twice.
+/// After a pause of the leader, some INSERTs have an unknown outcome. Their error code must not
+/// make `database/sql` retry, or rows would exist twice.
 #[tokio::test]
 #[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
 async fn what_may_have_been_executed_is_an_error_and_never_repeated() -> Result<()> {

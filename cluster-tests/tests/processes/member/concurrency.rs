@@ -159,8 +159,7 @@ async fn a_writer_that_waits_longer_than_its_busy_timeout_is_told_locked() -> Re
     Ok(())
 }
 
-/// Past bug: even taking a free write slot counted as waiting. So a writer with `busy_timeout = 0`
-/// failed although no other session was writing.
+/// Taking a free write slot does not count as waiting.
 #[tokio::test]
 async fn a_busy_timeout_of_zero_gets_a_slot_that_is_free() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -186,9 +185,8 @@ fn told_lost() -> Option<(u64, String)> {
     failure(TRANSACTION_ENDED, &format!("{IDLE}: send ROLLBACK first"))
 }
 
-/// Past bug: after the node had rolled a transaction back, only the next statement got an error. If
-/// the client continued, its later statements were committed one by one, and its ROLLBACK did
-/// nothing.
+/// After the node has rolled a transaction back, every statement fails until the client ends it.
+/// Otherwise later statements would be committed one by one, and a ROLLBACK would undo nothing.
 #[tokio::test]
 async fn an_idle_transaction_that_was_rolled_back_stays_ended() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -213,7 +211,6 @@ async fn an_idle_transaction_that_was_rolled_back_stays_ended() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: an idle transaction was ended after three seconds, although no client waited for it.
 #[tokio::test]
 async fn a_transaction_is_ended_only_when_others_wait_for_it() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -231,8 +228,8 @@ async fn a_transaction_is_ended_only_when_others_wait_for_it() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client ran BEGIN IMMEDIATE, and then a SELECT from time to time. It never counted as
-/// idle, so it blocked other writers without a time limit.
+/// A client runs BEGIN IMMEDIATE, and then one SELECT after another. It never counts as idle, but
+/// must not block other writers for ever.
 #[tokio::test]
 async fn a_busy_transaction_reaches_its_time_limit() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -273,8 +270,8 @@ async fn an_exempt_transaction_is_not_ended() -> Result<()> {
     Ok(())
 }
 
-/// A transaction that has read cannot write after another transaction has committed. Past bug: the
-/// refused transaction kept the write slot until its ROLLBACK.
+/// A transaction that has read cannot write after another transaction has committed. The refused
+/// transaction must free the write slot at once, before its ROLLBACK.
 #[tokio::test]
 async fn a_refused_writer_blocks_no_other() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -305,8 +302,8 @@ async fn a_refused_writer_blocks_no_other() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client held the write slot and regularly sent the request Leader, as connection
-/// pools do. So its transaction never counted as idle, and all other writes failed.
+/// A client holds the write slot and regularly sends the request Leader, as connection pools do.
+/// Its transaction must still count as idle, or all other writes would fail.
 #[tokio::test]
 async fn a_transaction_is_idle_whatever_its_client_asks_beside_statements() -> Result<()> {
     // Only the idle limit can end the transaction.
@@ -595,8 +592,8 @@ async fn a_socket_that_closes_within_a_transaction_frees_the_slot_at_once() -> R
     Ok(())
 }
 
-/// Past bug: creating a database was mistaken for a rewind. Writes in *all* databases stopped
-/// until a new confirmation of the leadership, and open transactions were lost.
+/// Creating a database must not count as a rewind, which would end the open transactions of all
+/// databases.
 #[tokio::test]
 async fn creating_databases_does_not_disturb_transactions() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -612,9 +609,9 @@ async fn creating_databases_does_not_disturb_transactions() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a repeated PRAGMA came from the statement cache, so SQLite did not call the
-/// authorizer. The node relies on that callback to notice changed settings. So the changed
-/// connection went back to the pool, and another session got its settings.
+/// The node notices changed settings through SQLite's authorizer, which a statement from the cache
+/// does not call. Even after a repeated PRAGMA, the changed connection must not go back to the
+/// pool.
 #[tokio::test]
 async fn what_a_session_sets_is_its_own() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -646,7 +643,6 @@ async fn what_a_session_sets_is_its_own() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a program that read one database's file delayed the checkpoints of all databases.
 #[tokio::test]
 #[ignore = "long"]
 async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()> {
@@ -686,8 +682,7 @@ async fn a_program_that_reads_a_file_holds_up_that_database_alone() -> Result<()
     wait_for("the checkpoint", async || Ok((rows("read")? == 1).then_some(()))).await
 }
 
-/// Past bug: the node checked `timeouts.transaction` only while it waited for a request. A client
-/// that always had another request queued never lost the write slot.
+/// `timeouts.transaction` also applies to a client that always has another request queued.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transaction_that_is_never_idle_has_a_time_limit_too() -> Result<()> {
     let cluster = HASTY.get().await?;

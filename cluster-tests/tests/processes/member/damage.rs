@@ -179,9 +179,8 @@ async fn the_leaders_page_is_found_by_a_read_and_it_hands_over_first() -> Result
     Ok(())
 }
 
-/// Past bug: the copies of the leader and of one follower were damaged, and the third member was
-/// down. The leader tried to hand its leadership to the damaged follower. The follower refused, and
-/// all databases lost their leader.
+/// The copies of the leader and of one follower are damaged, and the third member is down. The
+/// damaged follower would refuse a handover, and all databases would lose their leader.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
@@ -241,7 +240,6 @@ async fn a_damaged_leader_keeps_leading_without_a_successor() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: with a different damaged page in each copy, no member was repaired.
 #[tokio::test(flavor = "multi_thread")]
 async fn different_damage_on_all_members_is_repaired() -> Result<()> {
     let (mut cluster, _) = start().await?;
@@ -277,7 +275,6 @@ fn salvage(dir: &str) -> Result<std::process::Output> {
     Ok(std::process::Command::new(cluster_tests::program()?).args(["salvage", dir]).output()?)
 }
 
-/// Past bug: one damaged page on a single node stopped the whole database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_node_serves_what_is_whole_and_the_rest_can_be_salvaged() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;

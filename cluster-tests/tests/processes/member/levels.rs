@@ -11,8 +11,7 @@ use quire_client::{ReadLevel, Value};
 /// Number of writes, each followed by reads on the followers.
 const ROUNDS: i64 = 60;
 
-/// Past bug: a node served linearizable reads only if it was the leader. A follower refused such
-/// reads, although it can serve them after asking the leader.
+/// The follower asks the leader what is committed, and then serves the read itself.
 #[tokio::test]
 async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -37,9 +36,8 @@ async fn a_follower_answers_linearizable_reads_with_what_was_acknowledged_before
     Ok(())
 }
 
-/// Past bug: the leader took the length of its lease from its own settings, but its followers had
-/// granted shorter leases. After those leases ended, the followers elected another leader, and the
-/// old leader served stale reads.
+/// The followers grant shorter leases than the leader's own settings say. When those end, they may
+/// elect another leader, so the old leader's reads could be stale.
 #[tokio::test]
 async fn a_lease_ends_with_the_shortest_that_a_voter_granted() -> Result<()> {
     let mut cluster = Cluster::start_with(

@@ -64,7 +64,7 @@ fn gateway(from: String, to: String) {
     });
 }
 
-/// Past bug: clients outside of the members' network got addresses that they could not reach.
+/// Clients outside of the members' network cannot reach the addresses that members use.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_are_told_the_addresses_that_are_theirs() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -390,9 +390,8 @@ async fn a_leader_is_removed_and_the_last_voter_is_not() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the manual said to remove a dead member first, and then to add a new one. In between,
-/// only one of the two remaining members was a voter. When that voter's disk failed, 302 rows were
-/// lost.
+/// Removing the dead member first would leave only one voter until the new member is added. If that
+/// voter's disk failed, acknowledged rows would be lost.
 #[tokio::test]
 async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
@@ -420,7 +419,7 @@ async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `replace` failed at once if the new member was listed, but had not answered yet.
+/// `replace` waits for a new member that is listed, but has not answered yet.
 #[tokio::test]
 async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {
     let mut cluster = Cluster::start_by_hand(3).await?;
@@ -485,7 +484,7 @@ async fn unknown_members_and_half_finished_joins_block_no_change() -> Result<()>
     Ok(())
 }
 
-/// Past bug: a node with a wrong `address` was listed and got a vote, but no member could reach it.
+/// A node with a wrong `address` must not be listed or get a vote, because no member can reach it.
 #[tokio::test]
 async fn an_unreachable_node_cannot_join() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(1)).await?;
@@ -578,8 +577,8 @@ async fn members_that_have_moved_tell_the_others() -> Result<()> {
         insert(&cluster.client()?, 1).await?;
     }
     // All members move at once. Node 1 has no `--join` addresses, so it knows only the old
-    // addresses of the others. Past bug: node 1 sent its new address only to those old addresses.
-    // If another node became the leader, node 1 stayed cut off from the cluster.
+    // addresses of the others. It must still tell the leader its new address, or it would stay cut
+    // off from the cluster.
     cluster.kill_all()?;
     for moved in 1..=3 {
         cluster.readdress(moved)?;
@@ -597,8 +596,7 @@ async fn members_that_have_moved_tell_the_others() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: two members swapped their addresses. The leader refused each new address, because the
-/// other member was still listed with it. So the member list stayed wrong.
+/// The leader must accept each new address, although another member is still listed with it.
 #[tokio::test]
 async fn members_that_trade_their_addresses_are_listed_where_they_are() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;

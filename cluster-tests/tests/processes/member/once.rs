@@ -72,8 +72,8 @@ async fn statements_with_ids() -> Result<()> {
     }
     let last = exec_sql("INSERT INTO t(b) VALUES(last_insert_rowid())");
     let told = once(&mut raw, 4, last.clone()).await?;
-    // Past bug: on a session's own connection, `last_insert_rowid()` and `changes()` still had the
-    // values of the statement before.
+    // On a session's own connection too, the counters must not keep the values of the statement
+    // before.
     assert_eq!(raw.integer("SELECT last_insert_rowid()").await?, 102);
     assert_eq!(once(&mut other, 4, last).await?, told);
     assert_eq!(raw.integer("SELECT b FROM t WHERE a = 102").await?, 101);
@@ -114,8 +114,8 @@ async fn what_cannot_carry_an_id_is_refused_and_not_run() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: when the node refused a query before running it, the query's id stayed set on the
-/// connection. The next request was then refused, or its result was stored under that id.
+/// The node refuses a query before running it. If the id stayed set on the connection, the next
+/// request would be refused, or its result stored under that id.
 #[tokio::test]
 async fn a_refused_query_does_not_use_its_id() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -210,10 +210,9 @@ async fn a_repeat_while_the_first_still_runs() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a request was delayed until the node had executed its retry and had forgotten the id.
-/// So the node executed the request a second time. Now the node assumes that a request may have
-/// been sent right after the previous answer on its connection. If the node has forgotten an id
-/// that was stored after that answer, it refuses the request.
+/// A request is delayed until the node has executed its retry and has forgotten the id. The node
+/// assumes that a request may have been sent right after the previous answer on its connection. If
+/// it has forgotten an id that was stored after that answer, it refuses the request.
 #[tokio::test]
 async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Result<()> {
     let cluster = CLUSTER.get().await?;

@@ -46,9 +46,8 @@ async fn wait_logged(cluster: &Cluster, id: usize, text: &str) -> Result<()> {
     wait_for(&what, async || Ok(cluster.log(id).contains(text).then_some(()))).await
 }
 
-/// Past bug: a voter lost its data. The other members refused its request to join again, but still
-/// counted its vote in elections. With that vote, a member that had been down became leader,
-/// although it lacked an acknowledged write.
+/// Until then, the other members must not count its vote. That vote could elect a member that was
+/// down and lacks an acknowledged write.
 #[tokio::test]
 async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -70,9 +69,9 @@ async fn a_voter_that_lost_its_data_votes_again_when_it_has_caught_up() -> Resul
     all_vote_again(&cluster, 3).await
 }
 
-/// Past bug: one of four voters lost its data, so the leader removed its vote. Automatic role
-/// assignment prefers an odd number of voters, so the node never got its vote back. A write then
-/// needed only two disks instead of three.
+/// One of four voters loses its data, so the leader removes its vote. The node must get it back,
+/// although automatic role assignment prefers an odd number of voters. Otherwise a write would need
+/// only two disks instead of three.
 #[tokio::test]
 async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()> {
     let mut cluster = Cluster::start(5).await?;
@@ -87,9 +86,9 @@ async fn the_fourth_voter_votes_again_after_it_has_lost_its_data() -> Result<()>
     cluster.wait_for_roles("VVVV").await
 }
 
-/// An operator deleted all files of a voter except `node.toml`, so that the node would fetch the
-/// data again. Past bug: `node.toml` still named the cluster, so all members accepted the node as a
-/// voter. But the node had forgotten its votes and could vote twice in one term.
+/// An operator deletes all files of a voter except `node.toml`, so that the node fetches the data
+/// again. That file still names the cluster. But the node has forgotten its votes, and as a voter
+/// it could vote twice in one term.
 #[tokio::test]
 async fn a_voter_of_which_its_name_alone_is_left_is_as_one_that_lost_all() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -108,8 +107,8 @@ async fn a_voter_of_which_its_name_alone_is_left_is_as_one_that_lost_all() -> Re
     all_vote_again(&cluster, 3).await
 }
 
-/// A member's directory was restored from an older copy. Past bug: this member and a member that
-/// had been down elected a leader. Both lacked 40 acknowledged rows, so the rows were lost.
+/// A member's directory is restored from an older copy. This member and one that was down must not
+/// elect a leader, because both lack acknowledged rows.
 #[tokio::test]
 async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(3)).await?;
@@ -177,8 +176,8 @@ async fn all_vote_again(cluster: &Cluster, silent: usize) -> Result<()> {
 }
 
 /// A member with the role spare has no disk space for a snapshot. So it answers heartbeats but
-/// never catches up. Past bug: its promotion to voter never ended, and blocked every other change
-/// of members.
+/// never catches up. Its promotion to voter must give up, and must not block other changes of
+/// members.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
@@ -228,9 +227,8 @@ async fn a_member_that_never_catches_up_blocks_no_change() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a cluster had two members, and its only voter stopped. That voter made the other
-/// member a second voter and handed over the leadership. Then one of two voters was down, so no
-/// write was possible.
+/// When the only voter of two members stops, the other member becomes the only voter. With two
+/// voters and one of them down, no write would be possible.
 #[tokio::test]
 async fn of_two_members_either_may_stop() -> Result<()> {
     let mut cluster = Cluster::start_with(automatic(2)).await?;

@@ -142,7 +142,7 @@ impl Stage {
     }
 }
 
-/// Past bug: the copy and the member that had been down elected a leader, and all rows were gone.
+/// The copy and the member that was down both lack the rows. They must not elect a leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_copy_waits_for_the_member_that_has_the_rows() -> Result<()> {
     let mut stage = lose_rows(Options::new(3), Restore::Copy).await?;
@@ -171,7 +171,7 @@ async fn a_setting_protects_against_a_rollback_that_leaves_no_trace() -> Result<
     stage.start_holder().await
 }
 
-/// Past bug: the member with the lost rows came back, and all three members said that they were ok.
+/// When the member with the lost rows comes back, no member may say that it is ok.
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_rows_are_reported_by_all_and_can_be_salvaged() -> Result<()> {
     let Stage { mut cluster, holder, restored, lagging } =
@@ -266,7 +266,7 @@ async fn a_copy_joins_a_working_cluster_by_giving_up_its_vote() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the emptied founder founded a second cluster, which took writes at its address.
+/// A second cluster would take writes at the founder's address.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_emptied_founder_founds_no_second_cluster() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -303,8 +303,8 @@ async fn an_emptied_founder_founds_no_second_cluster() -> Result<()> {
     Ok(second.kill().await?)
 }
 
-/// Past bug: two old members that knew no address from their flags took writes for seconds, until
-/// the recovered node called them.
+/// Two old members know no address from their flags. They must take no writes, even before the
+/// recovered node calls them.
 #[tokio::test(flavor = "multi_thread")]
 async fn old_members_ask_the_recovered_node_before_they_vote() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

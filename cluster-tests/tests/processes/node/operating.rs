@@ -44,8 +44,8 @@ async fn wait_for_health(cluster: &Cluster, kind: &str, health: Health, words: &
     Ok(())
 }
 
-/// Past bug: the log grew while the node said that it was healthy. One line of its log had the
-/// error, without the database.
+/// The log grows while checkpoints fail, so the node must not say that it is healthy. The error
+/// names the database.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn checkpoints_that_fail_or_are_blocked_show_until_one_succeeds() -> Result<()> {
@@ -72,7 +72,8 @@ async fn checkpoints_that_fail_or_are_blocked_show_until_one_succeeds() -> Resul
     wait_for_health(&cluster, "checkpoints", Health::Good, "ok").await
 }
 
-/// Past bug: the node took an expired certificate in place of a valid one, without a word.
+/// A node starts with an expired certificate, and warns. It never takes one in place of a valid
+/// one.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_certificate_is_refused_or_named_at_the_start() -> Result<()> {
     let (dir, key) = (tempfile::tempdir()?, KeyPair::generate()?);
@@ -106,7 +107,7 @@ async fn an_expired_certificate_is_refused_or_named_at_the_start() -> Result<()>
     Ok(())
 }
 
-/// Past bug: a temporary table grew beyond the budget, and the metric still showed free space.
+/// A temporary table cannot grow beyond the budget, and the metric of free space counts it.
 #[tokio::test(flavor = "multi_thread")]
 async fn temporary_files_count_for_the_disk_budget() -> Result<()> {
     let cluster = Cluster::start_with(Options::new(1).set("limits.disk_budget", "100MiB")).await?;
@@ -151,7 +152,7 @@ async fn each_way_to_create_a_database_has_one_audit_line() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the node only logged `unexpected end of file`, or `no answer yet`.
+/// A bare `unexpected end of file` or `no answer yet` would not tell the operator what to do.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_lacks_the_secret_says_so() -> Result<()> {
     let secure = Secure::start(Options::new(1)).await?;

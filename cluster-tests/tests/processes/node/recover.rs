@@ -161,8 +161,8 @@ async fn of_two_directories_the_newer_one_is_taken() -> Result<()> {
     equal(&cluster).await
 }
 
-/// Past bug: the cluster was recovered from one node, because the other two nodes seemed lost. Then
-/// those two returned as a quorum of the old cluster, and both clusters accepted writes.
+/// The cluster is recovered from one node, because the other two seem lost. Then those two return
+/// as a quorum of the old cluster. They must stop, or both clusters would accept writes.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn old_members_that_come_back_are_told_and_stop() -> Result<()> {

@@ -123,8 +123,8 @@ fn threads(cluster: &Cluster, id: usize) -> Result<usize> {
     Ok(std::fs::read_dir(format!("/proc/{pid}/task"))?.count())
 }
 
-/// Past bug: with a limit of 260 open files, each node exited at the 121st database. The node could
-/// not apply the log entry that creates the database, and so exited again at each start.
+/// With a limit of 260 open files, a node cannot keep two files open for each of 150 databases. It
+/// must still apply the log entries that create them, also after a restart.
 #[tokio::test]
 #[ignore = "long"]
 async fn names_without_end_do_not_end_a_node() -> Result<()> {
@@ -174,7 +174,7 @@ async fn names_without_end_do_not_end_a_node() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a directory without its node.toml counted as new, although it had a log.
+/// A directory that has a log must not count as new.
 #[tokio::test]
 async fn a_log_without_its_node_toml_is_not_used() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -197,7 +197,7 @@ async fn a_log_without_its_node_toml_is_not_used() -> Result<()> {
 /// It has a checkpoint and two later rows.
 #[tokio::test]
 async fn a_directory_of_an_early_build_opens() -> Result<()> {
-    // Past bug: a founder warned of a missing leader while it listened for an existing cluster.
+    // A founder must not warn of a missing leader while it listens for an existing cluster.
     let mut cluster = Cluster::start_with(Options::new(1).set("timeouts.bootstrap", "2s")).await?;
     ensure!(!cluster.log(1).contains("WARN"), "{}", cluster.log(1));
     cluster.kill(1)?;
@@ -217,7 +217,7 @@ async fn a_directory_of_an_early_build_opens() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `quire health` said ok although it was given the addresses of two different clusters.
+/// `quire health` fails if it is given the addresses of two different clusters.
 #[tokio::test]
 async fn two_leaders_are_not_healthy() -> Result<()> {
     let (one, other) = (Cluster::start(1).await?, Cluster::start(1).await?);
@@ -228,7 +228,6 @@ async fn two_leaders_are_not_healthy() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: every user of the machine could read the databases.
 #[tokio::test]
 async fn the_files_of_a_node_are_private() -> Result<()> {
     let cluster = Cluster::start(1).await?;

@@ -73,9 +73,8 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Follows "Give an existing database a gate" in docs/upgrades.md. Past bug: the gate's own tables
-/// had the names in `tables` below. So the gate could not be added to a database that already used
-/// one of these names.
+/// Follows "Give an existing database a gate" in docs/upgrades.md. The application already uses the
+/// names in `tables` below. They must not clash with the gate's own tables.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_application_gets_a_gate_and_is_upgraded() -> Result<()> {
     let tables = ["tasks", "nodes", "config", "operations"];
@@ -332,8 +331,7 @@ async fn a_new_cluster_makes_its_schema_once() -> Result<()> {
 }
 
 /// An operator restores a foreign database by mistake, and then a backup from before an upgrade.
-/// Past bugs: the gates stayed open, so the new program got the old schema. And the foreign
-/// database ended all nodes.
+/// The foreign database must not end the nodes, and the new program must not get the old schema.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_database_passes_the_gate_again() -> Result<()> {
     let mut fleet = Fleet::old().await?;
@@ -604,9 +602,8 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// With `--advertise`, a member has a second address, for clients. Past bug: the leader wrote both
-/// addresses into the member's row of `quire_nodes`. A node searches for its row only by the
-/// address that other members use, so the node could miss the row.
+/// With `--advertise`, a member has a second address, for clients. Its row of `quire_nodes` must
+/// hold only the address that other members use, because a node finds its row by that address.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_row_keeps_its_address_when_clients_get_another_one() -> Result<()> {
     let mut fleet = Fleet::old().await?;

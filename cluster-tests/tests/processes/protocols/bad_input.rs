@@ -124,7 +124,7 @@ fn with_small_frames() -> Options {
     Options::new(1).set("limits.frame_bytes", "64KiB")
 }
 
-/// Past bug: the node closed the connection, so the client could not know that nothing had run.
+/// The connection stays open, so that the client knows that the request has not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_above_the_setting_fails_in_its_turn_and_its_transaction_goes_on() -> Result<()> {
     let cluster = Cluster::start_with(with_small_frames()).await?;
@@ -235,8 +235,7 @@ async fn a_request_that_is_not_known_fails_and_its_connection_goes_on() -> Resul
     Ok(())
 }
 
-/// Past bug: the node tried to resolve a host name of 60,000 bytes, and its error message repeated
-/// the whole name.
+/// The node must not try to resolve a host name of 60,000 bytes, or repeat it in the error.
 #[tokio::test]
 async fn addresses_that_are_no_texts_or_endless_are_refused_in_a_sentence() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -598,8 +597,8 @@ async fn files_of_a_newer_format_are_refused_and_left_as_they_are() -> Result<()
     Ok(())
 }
 
-/// Past bug: a node of one cluster was started with the addresses of another cluster. The node
-/// ignored those addresses and waited for the members of its own cluster, without a message.
+/// A node of one cluster is started with the addresses of another. It must say so, instead of
+/// waiting silently for the members of its own cluster.
 #[tokio::test]
 async fn a_directory_of_another_cluster_does_not_join_this_one() -> Result<()> {
     let mut one = Cluster::start(1).await?;
@@ -635,7 +634,7 @@ fn segments(dir: &Path) -> Result<Vec<(PathBuf, usize)>> {
 
 /// The node restores a single damaged byte in the middle of its log. Several damaged bytes in the
 /// last record look like an interrupted write. The node drops that record and receives its entries
-/// again. Past bug: when a follower's log became shorter, the leader stopped sending to it.
+/// again. So the leader must keep sending to a follower whose log has become shorter.
 #[tokio::test]
 async fn a_byte_in_the_middle_of_the_log_is_put_back_and_a_torn_end_is_cut() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -83,9 +83,9 @@ async fn greet(
 /// A ping, which changes nothing.
 const PING: (Channel, u8, &[u8]) = (Channel::Requests, kind::REQUEST, b"\0\0\0\0\0\0\0\0\x04\x18");
 
-/// Past bug: three frames of a stranger ended every node for good. They were a vote in the highest
-/// term, an append of an unknown command, and joins of 150 invented members. Here the stranger even
-/// knows the cluster's id.
+/// A stranger sends a vote in the highest term, an append of an unknown command, and joins of 150
+/// invented members. In consensus, these could end every node for good. The stranger even knows the
+/// cluster's id.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn no_frame_of_a_stranger_reaches_consensus() -> Result<()> {
@@ -311,7 +311,7 @@ async fn the_secret_is_replaced_in_three_steps() -> Result<()> {
             };
             wait_for("a node to have the new lines", is_there).await?;
         }
-        // Past bug: an invitation from before the change got the new secret.
+        // An invitation from before the change must not get the new secret.
         let authorities = Secret::parse(&lines).map_err(anyhow::Error::msg)?.authorities_pem();
         let joiner = announcing("quire-join/1", &authorities, None)?;
         let answer = wait_for("the leader's answer", async || {

@@ -80,8 +80,9 @@ async fn the_events_rebuild_the_tables() -> Result<()> {
     Ok(())
 }
 
-/// Past bugs: a temporary table named like a PRAGMA function hid a writer's changes. A new rowid,
-/// by UPDATE or by VACUUM, was in no event. Neither was a write to a full-text table.
+/// A temporary table named like a PRAGMA function must not hide a writer's changes. A new rowid
+/// makes events, and so does a write to a full-text table. A VACUUM that could renumber rows is
+/// refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_change_is_silent() -> Result<()> {
     let schema = "CREATE TABLE t(n); CREATE VIRTUAL TABLE my_words USING fts5(w)";

@@ -72,8 +72,8 @@ fn open_files(cluster: &Cluster) -> Result<usize> {
     Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count())
 }
 
-/// Past bug: a single slow reader, long statement or unfinished frame blocked the leader. This test
-/// has all three kinds of hostile client at once, and they must not affect other clients.
+/// Slow readers, long statements and unfinished frames all come at once. None of them may block the
+/// leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn hostile_clients_do_not_harm_others() -> Result<()> {
@@ -90,7 +90,7 @@ async fn hostile_clients_do_not_harm_others() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the thread that waits for all sockets ran a long statement, which blocked all clients.
+/// A long statement must not run on a thread that serves sockets, where it would block all clients.
 #[tokio::test]
 #[ignore = "long"]
 async fn a_long_step_keeps_no_other_client_waiting() -> Result<()> {
@@ -182,9 +182,8 @@ fn answers_an_operator(cluster: &Cluster, id: usize) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a program that leaked connections used all places for sockets on a node. The health
-/// check failed, so the healthy leader was restarted. Members could not connect, and the leaking
-/// program got no error.
+/// A program that leaks connections gets an error before it has used all places for sockets.
+/// Members and health checks must still connect, or a healthy leader would be restarted.
 #[tokio::test]
 async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     const LEAKED: usize = 1100;
@@ -241,9 +240,9 @@ async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
     Ok(connection)
 }
 
-/// Past bug: any computer could make a node believe that the node had forgotten a promise. The node
-/// then stayed silent. That computer could also get the cluster's id, and the node answered its
-/// requests in the members' protocol. `a_stranger_gets_no_vote` tests vote requests.
+/// A stranger must not make a node believe that it has forgotten a promise, which would keep it
+/// silent. Nor does a stranger get the cluster's id, or answers in the members' protocol.
+/// `a_stranger_gets_no_vote` tests vote requests.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -264,8 +263,8 @@ async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     answers_an_operator(&cluster, 1)
 }
 
-/// Past bug: any computer could ask for a vote in the highest possible term. The node stored that
-/// term, and then exited at each start.
+/// A stranger asks for a vote in the highest possible term. A node that stored that term would exit
+/// at each start.
 #[tokio::test]
 async fn a_stranger_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;
@@ -285,8 +284,8 @@ async fn a_stranger_gets_no_vote() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the node could not close a socket while it was sending an answer there. So clients
-/// that never read their dumps took all places, and health checks and members could not connect.
+/// The node must be able to close a socket while it sends an answer there. Otherwise clients that
+/// never read their dumps would take all places from health checks and members.
 #[tokio::test]
 #[ignore = "long"]
 async fn unread_dumps_shut_out_no_operator() -> Result<()> {
@@ -309,8 +308,7 @@ async fn unread_dumps_shut_out_no_operator() -> Result<()> {
     answers_an_operator(&cluster, 1)
 }
 
-/// Past bug: connections that sent nothing stayed open, until the node had no file descriptor left
-/// for its log.
+/// If they stayed open, the node would have no file descriptor left for its log.
 #[tokio::test]
 async fn silent_connections_are_closed() -> Result<()> {
     const CLIENTS: usize = 8;
@@ -348,7 +346,7 @@ async fn silent_connections_are_closed() -> Result<()> {
         .await
 }
 
-/// Past bug: clients used up all file descriptors. The node could not open a log file, and exited.
+/// A node that cannot open a log file cannot go on.
 #[tokio::test]
 async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
     const DESCRIPTORS: u64 = 160;
@@ -413,8 +411,8 @@ async fn find(
     Ok(found.await?["session"].as_str().context("a name")?.to_owned())
 }
 
-/// Past bug: a client left a transaction open, so all other writes failed. Operators could not find
-/// the client, and only a restart of the node helped.
+/// A client leaves a transaction open, which blocks all other writes. The operator needs no restart
+/// of the node to end it.
 #[tokio::test]
 async fn an_operator_sees_who_is_in_the_way_and_ends_it() -> Result<()> {
     let options = Options::new(3).set("timeouts.busy", "60s");
@@ -504,8 +502,8 @@ async fn an_operator_ends_a_statement() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the kernel queued only 128 connections that the node had not accepted yet, and reset
-/// some of the others.
+/// The kernel must queue them all until the node accepts them. With a backlog of 128, it would
+/// reset some.
 #[tokio::test]
 async fn a_thousand_clients_may_connect_at_one_moment() -> Result<()> {
     raise_file_limit()?;

@@ -149,7 +149,7 @@ async fn a_cursor_that_fails_late_has_the_error_in_its_step() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the COMMIT failed, and the client went on to repair its transaction. The repair was
+/// The COMMIT fails, and the client goes on to repair its transaction. The repair must not be
 /// committed alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_statement_runs_after_a_failed_commit() -> Result<()> {
@@ -165,8 +165,7 @@ async fn no_statement_runs_after_a_failed_commit() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a failed INSERT had committed one row, by a rule in the schema. Then the leader
-/// changed, and the node ran the whole request again.
+/// A failed INSERT commits one row, by a rule in the schema. Then the leader changes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
     let cluster = cluster_tests::Cluster::start(3).await?;

@@ -197,8 +197,8 @@ async fn files_go_out_and_in_and_damaged_ones_change_nothing() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the node refused an upload by its first bytes, and closed the socket. A client that
-/// sends everything before it reads, as Python's does, saw only "broken pipe".
+/// The node refuses an upload by its first bytes. If it closed the socket then, a client that sends
+/// everything before it reads, as Python's does, would see only "broken pipe".
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_is_still_sending_gets_its_refusal() -> Result<()> {
     const BYTES: usize = 24 << 20;
@@ -215,8 +215,8 @@ async fn a_client_that_is_still_sending_gets_its_refusal() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the node refused a request of HTTP/2 before its body had arrived, and reset it. curl
-/// then showed an error of the protocol, and not the reason.
+/// The node refuses a request of HTTP/2 before its body has arrived. If it reset the request, curl
+/// would show an error of the protocol, and not the reason.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn curl_shows_why_it_is_refused() -> Result<()> {

@@ -41,8 +41,7 @@ fn none(text: &str) -> Option<(u64, String)> {
 const NO_DATABASE: &str = "no database opened";
 const NO_STATEMENT: &str = "no statement with the given id";
 
-/// Past bug: a node accepted any database id as the connection's own. A client that confused two
-/// databases wrote to the wrong one.
+/// Otherwise a client that confuses two databases would write to the wrong one.
 #[tokio::test]
 async fn a_database_id_that_is_not_the_connections_is_refused() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -122,8 +121,7 @@ async fn without_a_database_each_request_says_so_and_a_follower_says_who_it_is_n
     Ok(())
 }
 
-/// Past bug: one connection could prepare 4,096 statements with 16 MB of SQL each, and the node
-/// kept all that SQL in memory.
+/// The node keeps these texts in memory, and one connection may prepare 4,096 statements.
 #[tokio::test]
 #[ignore = "long"]
 async fn the_texts_of_prepared_statements_have_a_bound() -> Result<()> {
@@ -199,8 +197,8 @@ async fn texts_are_bytes_and_statements_are_utf8() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client sent two queries and an Interrupt without waiting for answers. The Interrupt
-/// was meant for the second query, but also ended the first, which then got no answer.
+/// A client sends two queries and an Interrupt without waiting for answers. The first query must
+/// still get its answer.
 #[tokio::test]
 async fn an_interrupt_means_the_request_right_before_it() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -235,7 +233,6 @@ async fn connect_is_refused() -> Result<()> {
 }
 
 /// A connection loses its statements when its node loses the leadership, so Finalize must fail.
-/// Past bug: the former leader answered Finalize with Empty.
 #[tokio::test]
 async fn statements_are_gone_when_leadership_was_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -258,9 +255,9 @@ async fn statements_are_gone_when_leadership_was_lost() -> Result<()> {
     Ok(())
 }
 
-/// The node loses the leadership after the first statement of a script. Past bug: the node answered
-/// "not leader", which means that nothing ran. So clients repeated the script, and the first
-/// statement ran twice.
+/// The node loses the leadership after the first statement of a script. It must not answer "not
+/// leader", which means that nothing ran. Clients would repeat the script, and the first statement
+/// would run twice.
 #[tokio::test]
 #[ignore = "long"]
 async fn leadership_that_is_lost_within_a_script_leaves_its_outcome_open() -> Result<()> {
@@ -325,10 +322,10 @@ async fn leadership_that_comes_back_finds_an_empty_connection() -> Result<()> {
     Ok(())
 }
 
-/// go-dqlite asks which node leads, and then sends Open to that node. Past bug: if the leader
-/// changed in between, Open failed and the application got the error. Now a node that has named
-/// itself as leader on this connection reports success for Open. The next request gets "not
-/// leader", so the client searches for the leader again.
+/// go-dqlite asks which node leads, and then sends Open to that node. The leader may change in
+/// between, and a failed Open would reach the application. So a node that has named itself as
+/// leader on this connection reports success for Open. The next request gets "not leader", so the
+/// client searches for the leader again.
 #[tokio::test]
 async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -346,9 +343,8 @@ async fn open_is_answered_where_the_client_was_sent_a_moment_ago() -> Result<()>
     Ok(())
 }
 
-/// Past bug: after its node had stopped, an idle client's next statement found a closed connection.
-/// Go's `database/sql` does not repeat the statement after that error. Now the node sends "not
-/// leader" before it closes the connection, as the answer to the client's next request.
+/// Go's `database/sql` does not repeat a statement that finds its connection closed. So the node
+/// sends "not leader" before it closes the connection, as the answer to the client's next request.
 #[tokio::test]
 async fn a_node_that_stops_answers_idle_clients_ahead() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -403,9 +399,9 @@ async fn the_older_handshake_is_served() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: if the node lost the leadership before it sent a query's first rows, the client got
-/// SQLite's I/O error (code 10). So the client did not search for the new leader. A query that has
-/// already sent rows may either finish normally or fail with "not leader".
+/// The node loses the leadership before it sends a query's first rows. With SQLite's I/O error
+/// (code 10), the client would not search for the new leader. A query that has already sent rows
+/// may either finish normally or fail with "not leader".
 #[tokio::test]
 async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -504,8 +500,7 @@ async fn a_batch_is_a_part_of_the_open_transaction() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a client sent all four statements of a transaction at once, while both followers were
-/// paused for 0.65 s. Two statements failed, and only one of the two inserted rows was committed.
+/// A client sends all four statements of a transaction at once, while both followers are paused.
 #[tokio::test]
 async fn a_transaction_that_is_sent_ahead_is_kept_whole_or_not_at_all() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -546,8 +541,7 @@ async fn a_transaction_that_is_sent_ahead_is_kept_whole_or_not_at_all() -> Resul
     Ok(())
 }
 
-/// Past bug: statements were prepared on the threads that serve sockets, however long that took. So
-/// a few clients could block all others by querying a view that takes long to compile.
+/// A slow compilation must not run on a thread that serves sockets.
 #[tokio::test]
 async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -571,8 +565,7 @@ async fn a_view_that_takes_long_to_compile_stops_no_other_client() -> Result<()>
     Ok(())
 }
 
-/// Past bug: the node recognised its own error `ROWS_YIELDED` by the message text. When a trigger
-/// raised an error with the same text, the client got the wrong error code.
+/// A trigger raises an error with the text of the node's own error `ROWS_YIELDED`.
 #[tokio::test]
 async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -588,7 +581,7 @@ async fn an_error_keeps_its_code_whatever_its_text() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: each of the two statements below overflowed the stack, which crashed the leader.
+/// Without a limit, each of the two statements below would overflow the stack and crash the leader.
 #[tokio::test]
 async fn a_statement_that_is_nested_too_deeply_is_refused() -> Result<()> {
     let cluster = CLUSTER.get().await?;

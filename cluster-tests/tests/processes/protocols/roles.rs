@@ -556,14 +556,14 @@ async fn tokens_are_narrow_and_expire_and_roles_follow_their_database() -> Resul
     Ok(())
 }
 
-/// A developer's cluster is open, until `quire access on`. Past bug: after a crash, the node was
-/// open again until it had applied its log.
+/// A developer's cluster is open, until `quire access on`. After a crash it stays closed, even
+/// before the node has applied its log.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_cluster_is_closed_by_one_command() -> Result<()> {
     let mut cluster = cluster_tests::Cluster::start(1).await?;
     let mut stranger = Http::plain(cluster.address(1));
     stranger.create("shop", "CREATE TABLE t(n)").await?;
-    // Past bug: this user became the first admin.
+    // This user has the name of the first admin, but must not get its rights.
     control(cluster.dir(1), "user add admin --role shop=read")?;
     let reader = format!("Bearer {}", control(cluster.dir(1), "user token admin")?.trim());
     let token = control(cluster.dir(1), "access on")?;

@@ -135,8 +135,8 @@ async fn read_behind_firewall(
     Ok(())
 }
 
-/// Disks and virtual machines can stall for a moment. Past bug: when both followers stalled, the
-/// leader refused new writes ("not leader") while it still led, and dropped pending versions.
+/// Disks and virtual machines can stall for a moment. When both followers stall, the leader must
+/// not refuse new writes or drop pending versions while it still leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_that_stand_still_for_a_moment_cost_a_delay_and_no_error() -> Result<()> {
     for _ in 0..5 {
@@ -185,9 +185,9 @@ async fn stall_followers_within_one_term() -> Result<bool> {
     Ok(true)
 }
 
-/// Past bug: the leader handed its leadership to a voter that was far behind in the log. The
-/// cluster had no leader for a second, and a third node took over. The transfer still reported
-/// success.
+/// A voter that is far behind in the log cannot win the election. The cluster would have no leader
+/// for a while, and a third node would take over. A transfer reports success only if its target
+/// leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
@@ -281,8 +281,7 @@ async fn killed_members_are_never_called_forgetful() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: when the operator's connection broke during a handover, the node dropped the handover
-/// half-way. Its writes stayed paused until a restart.
+/// A handover that was dropped half-way would leave the node's writes paused.
 #[tokio::test]
 async fn a_handover_ends_even_if_its_connection_breaks() -> Result<()> {
     let cluster = Cluster::start(3).await?;

@@ -1,6 +1,6 @@
-//! An operator pauses the leader with SIGSTOP, so its connections stay open. Past bug: another
-//! member led after a second, but the driver waited for its whole timeout, and a follower for 10 s.
-//! `--nocapture` shows the measured times. The aim is 2 s; the asserted limit is generous.
+//! An operator pauses the leader with SIGSTOP, so its connections stay open. When another member
+//! leads, neither the driver nor a follower may wait for its whole timeout. `--nocapture` shows the
+//! measured times. The aim is 2 s; the asserted limit is generous.
 
 use std::time::{Duration, Instant};
 

@@ -174,8 +174,8 @@ async fn what_no_peer_holds_any_more_costs_the_vote_for_a_while() -> Result<()> 
     same_digests(&cluster).await
 }
 
-/// The newest log file was truncated, as can happen in a repair of the file system. Past bug: the
-/// member started as if its log was complete, and 40 acknowledged rows were lost without a message.
+/// The newest log file is truncated, as can happen in a repair of the file system. The member must
+/// not start as if its log were complete, or acknowledged rows could be lost without a message.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
@@ -201,9 +201,8 @@ async fn a_log_without_its_end_costs_the_vote_for_a_while() -> Result<()> {
     Ok(())
 }
 
-/// Node 1 founded the cluster. Its log is damaged beyond repair, so it starts with an empty log.
-/// Past bug: node 1 still had the flag `--bootstrap`, so it founded a second cluster, and both
-/// clusters accepted writes.
+/// Node 1 founded the cluster. Its log is damaged beyond repair, so it starts with an empty log. It
+/// still has the flag `--bootstrap`, but must not found a second cluster.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_founder_without_its_log_founds_nothing() -> Result<()> {
     let mut cluster = start(Options::new(3)).await?;
@@ -268,16 +267,16 @@ async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: two of three members had the last acknowledged row, and a bit of the row flipped in
-/// the log of one member. That member took the entry for an unfinished write, and dropped it. Then
-/// that member and the third one elected a leader that did not have the row.
+/// Two of three members have the last acknowledged row, and a bit of it flips in the log of one.
+/// That member must not drop the entry as an unfinished write. With the third member, it could then
+/// elect a leader that lacks the row.
 #[tokio::test]
 async fn a_flipped_bit_in_the_last_entry_loses_no_row() -> Result<()> {
     change_the_last_entry(&[MARK.as_bytes()[0] ^ 1]).await
 }
 
-/// Past bug: the same loss as in the previous test. Here several bytes change, so the member cannot
-/// restore the entry by itself.
+/// As in the previous test, but several bytes change. So the member cannot restore the entry by
+/// itself.
 #[tokio::test]
 async fn an_overwritten_last_entry_loses_no_row() -> Result<()> {
     change_the_last_entry(b"other bytes").await

@@ -162,8 +162,8 @@ async fn a_transfer_goes_on_after_a_kill_in_its_middle() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a spare (a member without a vote) was removed while it received its first snapshot.
-/// The spare had applied nothing yet, so it took itself for a new node, and joined again.
+/// A spare (a member without a vote) is removed while it receives its first snapshot. It has
+/// applied nothing yet, but must not take itself for a new node.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_spare_that_is_removed_before_its_first_snapshot_does_not_join_again() -> Result<()> {

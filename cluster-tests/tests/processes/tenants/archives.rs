@@ -41,7 +41,7 @@ fn value_as_of(cluster: &Cluster, database: &str, as_of: &str) -> Result<i64> {
     Ok(run(cluster, &query)?.lines().last().context("a row")?.parse()?)
 }
 
-/// Past bug: each tenant needed a command of its own, and the 257th was refused.
+/// One command turns the archives of a whole set of tenants on or off.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_on_a_set_changes_nothing_outside_of_it() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -87,7 +87,7 @@ fn count_segments(place: &str) -> Result<usize> {
     Ok(files?.concat().iter().filter(|name| name.ends_with(".log.zst")).count())
 }
 
-/// Past bug: each busy tenant made a file a second, and read the whole log for it.
+/// Busy tenants must not each make a file a second, because each file costs a read of the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_tenants_take_turns_and_each_commit_survives_the_leader() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -173,7 +173,7 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a doubt about another database, or about one that exists, stopped the whole set.
+/// A doubt about another database, or about one that exists, must not stop the whole set.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -197,7 +197,7 @@ async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Res
     Ok(())
 }
 
-/// Past bug: a tenant that could not be restored was not named, because it had left the set since.
+/// A tenant that cannot be restored is named, even if it has left the set since.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_missing_tenant_is_named_also_after_a_rename() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -224,8 +224,8 @@ async fn with_tokens(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Past bug: the users' archive ended before two renames, and the tenants' archives after them. So
-/// a restored token reached another customer's rows.
+/// The users' archive ends before two renames, and the tenants' archives after them. A restored
+/// token would reach another customer's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()> {
     let mut old = Cluster::start(1).await?;
@@ -262,7 +262,7 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
     Ok(())
 }
 
-/// Past bug: the token of a dropped tenant came back, and reached its successor.
+/// The token of a dropped tenant would reach its successor.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_token_comes_back_for_a_database_that_is_not_restored() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -281,7 +281,7 @@ async fn no_token_comes_back_for_a_database_that_is_not_restored() -> Result<()>
     Ok(())
 }
 
-/// Past bug: an import of the users moved a token back to the name that its database had left.
+/// An import of the users must not move a token back to the name that its database has left.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_of_users_moves_no_token_and_says_what_it_reaches() -> Result<()> {
     let (old, new) = (Cluster::start(1).await?, Cluster::start(1).await?);

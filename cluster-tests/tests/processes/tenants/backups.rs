@@ -47,7 +47,6 @@ async fn a_backup_of_a_set_goes_on_after_failed_tenants() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: each run made a new file for each database, also without a write between.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_sound_backup_with_the_same_version_and_keys_is_unchanged() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -141,7 +140,7 @@ async fn a_restore_of_a_set_checks_first_and_can_go_on() -> Result<()> {
         &cluster.quire(&["restore", "t_*", place, "--into", "x"])?,
         &["one database"],
     )?;
-    // Past bug: the restore stopped at the limit, with some databases replaced.
+    // The restore checks the limit first. It must not stop there with some databases replaced.
     for which in ["t_*", "--all"] {
         let output = cluster.quire(&["restore", which, place, "--replace"])?;
         refused(&output, "makes 2 more databases, but limits.databases allows only 1 more")?;
@@ -184,7 +183,7 @@ async fn a_set_goes_back_in_time_without_the_other_databases_and_the_users() -> 
     refused_at_last(&output, "no database that had such a name")
 }
 
-/// Past bug: a token that had followed a rename reached the restored rows of another tenant.
+/// A token follows a rename. A restore under the new name would give it another tenant's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_gives_no_token_the_rows_of_another_database() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -214,8 +213,8 @@ async fn a_restore_gives_no_token_the_rows_of_another_database() -> Result<()> {
     run(&cluster, &restore).map(drop)
 }
 
-/// Past bug: two clusters that were set up alike had equal ids, and so passed the check of tokens.
-/// And a tenant without a backup passed for restored.
+/// Two clusters that are set up alike give their databases equal ids. That must not pass the check
+/// of tokens. And a tenant without a backup must not pass for restored.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tenant_of_another_cluster_is_not_the_saved_one() -> Result<()> {
     let (saved, other) = (Cluster::start(1).await?, Cluster::start(1).await?);
@@ -261,7 +260,7 @@ async fn after_first_line(
     Ok((output.status.code(), stderr(&output)))
 }
 
-/// Past bug: a signal between two databases was lost, and the restore replaced all others.
+/// A signal counts even if it arrives between two databases.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_restore_replaces_no_further_database() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -303,7 +302,7 @@ async fn an_interrupted_restore_continues() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: one database was saved twice, the other not at all, and the command succeeded.
+/// A swap could make the command save one database twice, and the other not at all.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_swap_of_names_during_a_backup_is_no_success() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -325,7 +324,8 @@ async fn a_swap_of_names_during_a_backup_is_no_success() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: the tokens were checked only at the start, so a new customer lost its rows to an old one's.
+/// A check of the tokens at the start is not enough. A new customer could take a name afterwards,
+/// and lose its rows to an old one's.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_replaces_no_tenant_that_is_new_since_its_start() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -348,8 +348,8 @@ async fn a_restore_replaces_no_tenant_that_is_new_since_its_start() -> Result<()
     Ok(())
 }
 
-/// Past bugs: a run passed without a tenant that was renamed meanwhile. And nothing said that a rename
-/// takes a database out of the schedule of a set.
+/// A run must not pass without a tenant that is renamed meanwhile. And a rename warns if it takes a
+/// database out of the schedule of a set.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_schedule_of_a_set_loses_no_renamed_database_silently() -> Result<()> {
     let cluster = Cluster::start(1).await?;

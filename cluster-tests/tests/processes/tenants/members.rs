@@ -24,8 +24,8 @@ async fn catches_up(cluster: &Cluster, id: usize, names: &[String]) -> Result<()
     Ok(())
 }
 
-/// Past bug: above 128 MiB of waiting pages, each database took an open file. Writes failed, and a
-/// returning member marked sound databases as damaged.
+/// Above 128 MiB, waiting pages spill to the disk. With an open file for each database, writes
+/// would fail, and a returning member could not catch up.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn many_active_databases_need_few_open_files() -> Result<()> {
@@ -66,7 +66,6 @@ fn with_short_log() -> Options {
     Options::new(3).set("limits.log_keep_bytes", "2MiB").set("limits.log_segment_bytes", "1MiB")
 }
 
-/// Past bug: a snapshot wrote the files of all databases again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_leaves_the_files_of_unchanged_databases() -> Result<()> {
     let mut cluster = Cluster::start_with(with_short_log()).await?;
@@ -98,7 +97,7 @@ async fn a_snapshot_leaves_the_files_of_unchanged_databases() -> Result<()> {
     catches_up(&cluster, away, &names).await
 }
 
-/// Past bug: a member without room for a snapshot said that it was catching up.
+/// A member without room for a snapshot must not say that it is catching up.
 #[tokio::test(flavor = "multi_thread")]
 async fn health_names_the_space_that_a_snapshot_lacks() -> Result<()> {
     let mut cluster = Cluster::start_with(with_short_log()).await?;

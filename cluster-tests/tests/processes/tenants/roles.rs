@@ -113,7 +113,6 @@ async fn a_tenants_token_reaches_its_database_until_it_is_revoked() -> Result<()
     Ok(())
 }
 
-/// Past bug: a cluster had at most 10,000 roles, whatever its number of databases.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_limit_of_roles_follows_that_of_databases() -> Result<()> {
     let secure = Secure::start(Options::new(1).set("limits.databases", "5001")).await?;

@@ -85,7 +85,7 @@ fn single_or_perhaps_not() {
     assert_eq!(single_bytes("SELECT 1 ;; -- done"), Some(10));
     assert_eq!(single_bytes("SELECT 1 -- done"), Some(16));
     assert_eq!(single_bytes("SELECT 'a';"), Some(11));
-    // Past bug: these texts were cut at a semicolon inside quotes or inside a comment.
+    // A semicolon inside quotes or inside a comment is no place to cut a text.
     for sql in ["SELECT 'Stop; -- now'", "SELECT \"a; -- b\"", "SELECT 1 -- a;\n", "SELECT [;"] {
         assert_eq!(single_bytes(sql), None, "{sql}");
     }

@@ -291,8 +291,8 @@ mod tests {
         );
     }
 
-    /// Past bug: a dump could not be restored if clients had used request ids. The node refused the
-    /// statement that creates the table of these ids.
+    /// Once clients have used request ids, a dump creates the table of these ids. The node would
+    /// refuse that statement.
     #[test]
     fn the_nodes_own_tables_of_a_dump_are_left_out() {
         let dump = "BEGIN TRANSACTION;\nCREATE TABLE _quire_requests(id BLOB);\n\

@@ -188,7 +188,7 @@ async fn calls_that_cannot_be_right_are_refused_here() {
         db.execute("BEGIN; DELETE FROM t", vec![]).await.unwrap_err(),
         db.execute("SAVEPOINT a; DELETE FROM t", vec![]).await.unwrap_err(),
         db.execute("SELECT '\0'", vec![]).await.unwrap_err(),
-        // Past bug: the NUL cut off the WHERE clause, so the next two calls deleted all rows.
+        // If the NUL cut off the WHERE clause, the next two calls would delete all rows.
         db.prepare("DELETE FROM t\0 WHERE id = 2").await.unwrap_err(),
         db.batch([("DELETE FROM t\0 WHERE id = 2", ())]).await.unwrap_err(),
         db.execute("SELECT ?", params![vec![0_u8; 64 << 20]]).await.unwrap_err(),
@@ -301,8 +301,8 @@ async fn a_stream_can_be_ended_early() {
     assert_eq!(fake.accepted(), 2, "dropped: the connection is used again");
 }
 
-/// Past bug: a caller stopped waiting for the next rows and asked again. The stream said that there
-/// were no more rows, so the result was cut short without an error.
+/// A caller stops waiting for the next rows, and asks again. The stream must not say that there are
+/// no more, which would cut the result short without an error.
 #[tokio::test]
 async fn a_stream_goes_on_after_a_caller_stopped_waiting_for_it() {
     let fake = Fake::tcp().await;

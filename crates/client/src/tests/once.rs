@@ -106,8 +106,8 @@ async fn a_closure_with_an_executed_commit_is_not_run_again() {
     assert_eq!(fake.sql(), ["BEGIN IMMEDIATE", INSERT, "COMMIT", "BEGIN IMMEDIATE"]);
 }
 
-/// Past bug: the first attempt lost its answer, and the second failed before it sent anything. The
-/// client then forgot the first attempt, and reported that nothing had been executed.
+/// The first attempt loses its answer, and the second fails before it sends anything. The client
+/// must not report that nothing was executed.
 #[tokio::test]
 async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     let id = RequestId::given([1; 16], Duration::ZERO);
@@ -133,8 +133,7 @@ async fn an_attempt_that_sends_nothing_tells_nothing_of_those_before_it() {
     assert_eq!(fake.sql(), [INSERT]);
 }
 
-/// Past bug: an answer was lost, and the database was renamed. The retry created an empty database,
-/// and reported that the write had failed.
+/// An answer is lost, and the database is renamed before the retry.
 #[tokio::test]
 async fn a_retry_creates_no_database_and_stays_in_doubt() {
     let fake = knowing().await;
@@ -147,9 +146,9 @@ async fn a_retry_creates_no_database_and_stays_in_doubt() {
     assert!(matches!(hello, Some(Request::Hello { flags: HELLO_NO_CREATE, .. })));
 }
 
-/// Past bug: a prepared DROP TABLE with an id lost its answer. The client prepared it again, and
-/// got "no such table". Now the client repeats the statement as SQL text. The server parses that
-/// text only if the id is new to it.
+/// A prepared DROP TABLE with an id loses its answer. Preparing it again would fail with "no such
+/// table". So the client repeats the statement as SQL text. The server parses that text only if the
+/// id is new to it.
 #[tokio::test]
 async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
     let fake = knowing().await;
@@ -173,8 +172,8 @@ async fn a_repeat_of_a_prepared_statement_is_not_prepared_again() {
 /// The server refuses a request id that is too old. It cannot know how long a request was delayed
 /// in the network. So it adds the time since its last answer on the connection to the id's age.
 ///
-/// Past bug: after a long idle time, even a new id seemed too old. Now the client first sends a
-/// Leader request, so that the last answer is recent.
+/// After a long idle time, even a new id would seem too old. So the client first sends a Leader
+/// request, which makes the last answer recent.
 #[tokio::test(start_paused = true)]
 async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     let fake = Fake::memory();
@@ -193,9 +192,9 @@ async fn an_id_on_an_idle_connection_goes_behind_a_fresh_answer() {
     assert_eq!(ids(&fake).len(), 3);
 }
 
-/// Past bug: one caller dropped an INSERT .. RETURNING with an id, and the next caller read its
-/// rows. The server sends two answers: one to the RequestId request, and one to the statement. The
-/// pool waited only for the first answer, and then lent the connection to the next caller.
+/// One caller drops an INSERT .. RETURNING with an id. The server sends two answers: one to the
+/// RequestId request, and one to the statement. The pool must wait for both before it lends the
+/// connection to the next caller.
 #[tokio::test]
 async fn no_caller_gets_the_answer_to_a_request_that_was_given_up() {
     let fake = knowing().await;

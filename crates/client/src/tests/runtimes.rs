@@ -20,9 +20,8 @@ fn caller() -> Runtime {
     Builder::new_current_thread().enable_all().build().unwrap()
 }
 
-/// Past bug: two tests shared a `static` client. The second test borrowed the first one's
-/// connection after the first runtime had stopped. The second test's write waited until the
-/// deadline and had an unknown outcome.
+/// Tests may share a `static` client, each with its own runtime. A write on a connection of a
+/// stopped runtime would wait until the deadline, and have an unknown outcome.
 #[test]
 fn a_client_outlives_the_runtimes_of_its_callers() {
     let (_server, fake) = server();
@@ -43,8 +42,8 @@ fn a_client_outlives_the_runtimes_of_its_callers() {
     assert!(fake.open() <= options().connections_max, "{}", fake.open());
 }
 
-/// Past bug: the search for the leader ran in the first caller's runtime. When this runtime
-/// stopped, all callers waited for a search that never continued.
+/// The search for the leader must not depend on the first caller's runtime, because all callers
+/// wait for it.
 #[test]
 fn a_search_goes_on_when_its_first_caller_has_stopped() {
     let (_server, fake) = server();
@@ -55,8 +54,8 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
     assert!(reply.is_ok(), "{reply:?}");
 }
 
-/// Past bug: a caller abandoned a statement, and its runtime stopped. The task that interrupts the
-/// statement stopped with that runtime, and never released its place in the pool.
+/// A caller abandons a statement, and its runtime stops. The task that interrupts the statement
+/// must still release its place in the pool.
 #[test]
 fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     let (_server, fake) = server();
@@ -74,7 +73,6 @@ fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     assert!(reply.is_ok(), "{reply:?}");
 }
 
-/// Past bug: these calls panicked without a runtime.
 #[test]
 fn without_a_runtime_there_is_an_error() {
     let (_server, fake) = server();

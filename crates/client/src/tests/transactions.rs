@@ -126,7 +126,6 @@ async fn a_closure_is_run_again_only_where_that_is_allowed_and_nothing_was_kept(
     assert_eq!(fake.sql()[0], "BEGIN IMMEDIATE");
 }
 
-/// Past bug: a closure was not run again when its refused statement was a stream of rows.
 #[tokio::test]
 async fn a_closure_is_run_again_after_a_refused_stream() {
     let fake = Fake::tcp().await;
@@ -296,8 +295,8 @@ async fn batches_that_cannot_be_right_are_refused_here() {
     assert_eq!(fake.log(), []);
 }
 
-/// Past bug: a session lost its transaction, and only the first statement failed. Later statements
-/// were committed one by one, and the ROLLBACK undid nothing.
+/// Every statement fails until the session ends its lost transaction. Otherwise later statements
+/// would be committed one by one, and a ROLLBACK would undo nothing.
 #[tokio::test]
 async fn nothing_runs_outside_a_transaction_that_was_lost() {
     let not_leader = Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT);
@@ -383,8 +382,7 @@ async fn a_transaction_that_the_server_ended_is_not_committed() {
     until("all connections are closed", || client.metrics().connections_open == 0).await;
 }
 
-/// Past bug: BEGIN IMMEDIATE failed with SQLITE_BUSY. The closure was never run again, despite
-/// `retries_max`.
+/// A BEGIN IMMEDIATE that fails with SQLITE_BUSY is retried up to `retries_max` times.
 #[tokio::test]
 async fn a_closure_that_cannot_begin_is_tried_again() {
     let fake = Fake::tcp().await;

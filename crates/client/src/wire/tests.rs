@@ -177,7 +177,6 @@ fn memory_grows_with_what_arrives_not_with_what_is_announced() {
     }
 }
 
-/// Past bug: a connection kept the memory of a large request until the connection was closed.
 #[test]
 fn a_large_frame_leaves_no_memory_behind() {
     let mut decoder = FrameDecoder::new(64 << 20);

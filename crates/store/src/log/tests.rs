@@ -375,7 +375,6 @@ fn zeros_ahead_of_small_groups_overwrite_nothing() {
     assert!(all(&open(disk.cut(quire_fake_disk::Cut::Keep))) == written);
 }
 
-/// Past bug: a node ended when its log found no file descriptor for the next segment.
 #[test]
 fn the_next_segment_waits_for_a_file_descriptor() {
     let disk = FakeDisk::new();

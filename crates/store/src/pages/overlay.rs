@@ -306,7 +306,8 @@ mod tests {
         assert_eq!((seen(&overlay, 5), overlay.held().total()), (Some(2), 1));
     }
 
-    /// Past bug: an image for an old reader hid the folded page from readers of newer versions.
+    /// An image is kept for an old reader. Readers of newer versions must still get the folded
+    /// page.
     #[test]
     fn an_old_image_never_hides_the_folded_page() {
         let mut overlay = Overlay::new(0);
@@ -335,7 +336,7 @@ mod tests {
     }
     /// Before a fold overwrites a page of the base, the page is saved for the readers that use it.
     /// Here the base is at version 10, and readers are at versions 7 and 10. Both must get the
-    /// saved page. Past bug: only the older reader got it. The other one read the changing base.
+    /// saved page. Both must get the saved page, and not the changing base.
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);
@@ -351,8 +352,8 @@ mod tests {
         assert_eq!(overlay.held().total(), 0);
     }
 
-    /// Past bug: the image of version 3 was kept for its reader. Once the base was at version 12,
-    /// the reader of version 8 got that image instead of the base's page.
+    /// The image of version 3 is kept for its reader. Once the base is at version 12, the reader of
+    /// version 8 must still get the base's page.
     #[test]
     fn an_old_image_does_not_hide_the_base_after_it_has_moved_on() {
         let mut overlay = Overlay::new(0);

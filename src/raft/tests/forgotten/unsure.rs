@@ -303,8 +303,8 @@ const REPLACED: Bounds = Bounds { restores: 2, terms: 2, entries: 4, goal: 0b110
 /// Node 1 loses its vote, as a silent member does.
 const REMOVED: Bounds = Bounds { restores: 2, terms: 3, entries: 4, goal: 0b0101 };
 
-/// Past bug: an older copy and a member that had been down elected a leader. Neither remembered the
-/// writes in between, so they were lost.
+/// An older copy and a member that was down must not elect a leader. Neither remembers the writes
+/// in between.
 #[test]
 #[ignore = "long"]
 fn copies_that_hear_all_voters_lose_nothing() {

@@ -25,9 +25,9 @@ fn quire(store: &Store, cluster: &Cluster, words: &str) -> Result<Output> {
     command.envs(store.environment()).output().context("quire")
 }
 
-/// The store damages each upload, and refuses to delete it. Past bug: the second member saw the
-/// first one's file, and reported a success. Later the store only refuses to delete, and at last it
-/// works. The operator is told the truth at each step.
+/// The store damages each upload, and refuses to delete it. The second member must not take the
+/// first one's file for a success. Later the store only refuses to delete, and at last it works.
+/// The operator is told the truth at each step.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<()> {
@@ -66,7 +66,7 @@ async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<(
 async fn a_strict_or_busy_store_is_enough() -> Result<()> {
     let (store, cluster) = start(1).await?;
     let succeeds = |words: &str| printed(&quire(&store, &cluster, words)?);
-    // Past bug: the client gave up after six requests.
+    // The client keeps trying, even after six busy answers.
     store.bucket().busy.insert("PUT", 6);
     succeeds("backup shop s3://b/q")?;
     assert_eq!(store.bucket().busy["PUT"], 0);

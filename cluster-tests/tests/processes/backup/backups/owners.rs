@@ -57,7 +57,7 @@ fn remove_name(path: &str) -> Result<()> {
     Ok(fs::write(path, [&new, &file[8 + length_at(&file, 4)?..]].concat())?)
 }
 
-/// A staging cluster gets the schedule of production. Past bug: it removed production's backups.
+/// A staging cluster gets the schedule of production. It must leave production's backups alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_share_a_directory() -> Result<()> {
     let (first, second) = (start_with_shop(1).await?, start_another().await?);
@@ -226,7 +226,7 @@ async fn a_damaged_backup_does_not_count_as_kept() -> Result<()> {
     refused(&cluster.quire(&["restore", "--replace", "shop", &to])?, "damaged at byte 0")
 }
 
-/// Past bug: `/x//bk` was a second schedule, which removed the backups of `/x/bk`.
+/// As a second schedule, `/x//bk` would remove the backups of `/x/bk`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_destination_is_one_however_it_is_spelled() -> Result<()> {
     let cluster = start_with_shop(1).await?;
@@ -247,8 +247,8 @@ async fn a_destination_is_one_however_it_is_spelled() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: after a renaming, the schedule stayed on the old name. An old client made an empty
-/// database of that name, and each run counted as a success without writing a file.
+/// An old client may create an empty database under a name that has a schedule. A run then writes
+/// no file, and must not count as a success.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> {

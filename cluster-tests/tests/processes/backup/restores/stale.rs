@@ -266,7 +266,8 @@ async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()
     says(&cluster, &format!("{one} --into store"), 1, &["lacks the last commits"])?;
     assert_eq!(rows(&cluster, "store").await?, [1, 2]);
 
-    // Past bug: under a free name, or that of another database, the old rows passed for the latest.
+    // The old rows must not pass for the latest, even under a free name or that of another
+    // database.
     for into in ["", "--into copy", "--into late"] {
         says(
             &cluster,
@@ -333,8 +334,8 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: with a free name, nothing said that a successor may have had later rows. And nothing
-/// said that a place without its list of databases may have lost a later line.
+/// A successor may have had later rows, even if the name is free. And a place without its list of
+/// databases may have lost a later line.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;

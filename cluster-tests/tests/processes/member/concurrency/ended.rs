@@ -486,9 +486,9 @@ async fn damage(cluster: &Cluster, rows: &[Row]) -> Result<()> {
     .await
 }
 
-/// Past bugs: after the node had ended a transaction, later statements were committed one by one.
-/// With the Go client, a failed COMMIT left the transaction open, so later acknowledged writes were
-/// lost. With the Python client, `commit()` succeeded without a request to the node.
+/// After the node has ended a transaction, later statements must not be committed one by one. With
+/// the Go client, a failed COMMIT must not leave the transaction open, or later acknowledged writes
+/// would be lost. With the Python client, `commit()` must not succeed without asking the node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "long"]
 async fn what_is_there_is_what_the_client_was_told() -> Result<()> {

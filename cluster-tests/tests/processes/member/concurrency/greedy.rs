@@ -19,9 +19,8 @@ fn count_to(limit: i64) -> String {
     format!("{NUMBERS} SELECT count(*) FROM (SELECT x FROM c LIMIT {limit})")
 }
 
-/// Past bug: 24 endless queries took all threads for queries. All other reads, except very short
-/// ones, then waited without an end, in all databases. An Interrupt did not stop the waiting
-/// queries.
+/// Endless queries must not take all threads from other reads, in any database. An Interrupt also
+/// stops a query that still waits for a thread.
 #[tokio::test]
 async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -47,7 +46,6 @@ async fn endless_queries_leave_threads_to_other_clients() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: endless writes in 32 databases took all threads for SQL.
 #[tokio::test]
 async fn endless_writes_leave_threads_to_other_clients() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -68,8 +66,8 @@ async fn endless_writes_leave_threads_to_other_clients() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: a request of 60 MB was decoded into 500 MB of statements or values. That memory did
-/// not count towards `limits.memory`.
+/// A request of 60 MB can decode into 500 MB of statements or values. That memory must count
+/// towards `limits.memory`.
 #[tokio::test]
 async fn the_decoded_form_of_a_request_counts_as_memory() -> Result<()> {
     let cluster = Cluster::start_with(Options::new(1).set("limits.memory", "32MiB")).await?;
@@ -100,8 +98,7 @@ async fn wait_for_holder(cluster: &Cluster, database: &str) -> Result<()> {
     .map(drop)
 }
 
-/// Past bug: the node checked `timeouts.transaction` only between two requests. So a single request
-/// with a whole transaction in its SQL text kept the write slot without a time limit.
+/// `timeouts.transaction` also applies within a single request that holds a whole transaction.
 #[tokio::test]
 async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -116,8 +113,8 @@ async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
     Ok(())
 }
 
-/// Past bugs: a transaction counted as idle while its client read a large result. And a client that
-/// did not read the rows of a RETURNING kept the write slot for 30 s.
+/// A client that reads a large result keeps its transaction. One that leaves the rows of a
+/// RETURNING unread loses the write slot.
 #[tokio::test]
 #[ignore = "long"]
 async fn a_transaction_is_idle_only_while_its_client_does_not_read() -> Result<()> {

@@ -71,8 +71,8 @@ async fn an_interrupted_exec_fails_changes_nothing_and_has_one_empty() -> Result
     Ok(())
 }
 
-/// An Interrupt stops only the request right before it. Past bug: it cancelled all earlier requests
-/// on the connection, even those that had not begun.
+/// An Interrupt stops only the request right before it. Earlier requests on the connection still
+/// run, even those that have not begun.
 #[tokio::test]
 async fn an_interrupt_stops_the_request_before_it() -> Result<()> {
     let cluster = PATIENT.get().await?;
@@ -105,7 +105,6 @@ async fn an_interrupt_stops_the_request_before_it() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `timeouts.statement` had no effect, so an endless statement never stopped.
 #[tokio::test]
 async fn a_statement_that_runs_for_too_long_is_stopped() -> Result<()> {
     let cluster = HASTY.get().await?;
@@ -132,8 +131,7 @@ async fn a_statement_that_runs_for_too_long_is_stopped() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: an Interrupt did not stop a writer that was waiting for the write slot. The writer
-/// waited for its whole busy timeout.
+/// A writer that waits for the write slot must not sit out its busy timeout after an Interrupt.
 #[tokio::test]
 async fn an_interrupted_writer_leaves_the_queue_at_once() -> Result<()> {
     let cluster = PATIENT.get().await?;

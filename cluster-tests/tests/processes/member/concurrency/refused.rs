@@ -18,8 +18,8 @@ async fn begin(client: &mut Raw) -> Result<()> {
     Ok(())
 }
 
-/// Past bug: every writer waited for refused transactions until their ROLLBACK. Four workers that
-/// retried such transactions succeeded only twice in 20 s.
+/// Refused transactions stay open until their ROLLBACK. If writers waited for them, workers that
+/// retry would hardly ever succeed.
 #[tokio::test]
 async fn no_writer_waits_for_a_refused_transaction_and_none_is_refused_twice() -> Result<()> {
     let cluster = PATIENT.get().await?;

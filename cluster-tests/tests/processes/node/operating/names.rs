@@ -81,8 +81,8 @@ impl Drop for Process {
     }
 }
 
-/// Debian maps a machine's own name to 127.0.1.1. Past bug: three such machines waited for each
-/// other, and no line named the cause.
+/// Debian maps a machine's own name to 127.0.1.1. Such machines would wait for each other for ever,
+/// so the log must name the cause.
 #[tokio::test]
 #[ignore = "long, needs unshare and ip"]
 async fn a_node_says_that_its_name_is_loopback() -> Result<()> {
@@ -103,8 +103,8 @@ async fn a_node_says_that_its_name_is_loopback() -> Result<()> {
     Ok(())
 }
 
-/// After a power cut, the name server starts later than the node. Past bug: the node exited with
-/// code 2, so systemd did not start it again.
+/// After a power cut, the name server starts later than the node. The node must not exit with code
+/// 2, after which systemd does not start it again.
 #[tokio::test]
 #[ignore = "long, needs unshare and ip"]
 async fn a_name_that_may_resolve_later_is_no_wrong_configuration() -> Result<()> {

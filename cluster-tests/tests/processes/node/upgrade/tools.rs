@@ -92,7 +92,7 @@ fn new_makes_the_next_file_and_never_overwrites_one() -> Result<()> {
     Ok(())
 }
 
-/// Past bug: `check` said ok for a directory in which a file, or a part of a file, had no effect.
+/// `check` fails for a directory in which a file, or a part of a file, would have no effect.
 #[test]
 fn check_names_what_would_be_skipped() -> Result<()> {
     let builds = Builds::new()?;
@@ -146,8 +146,8 @@ fn dump_keeps_the_user_version_and_names_the_rows_that_it_omits() -> Result<()> 
     Ok(())
 }
 
-/// Three nodes get a build that rebuilds a parent table. Past bug: all child rows were deleted.
-/// The build also has mistakes with which earlier releases started. The nodes start, and warn.
+/// Three nodes get a build that rebuilds a parent table. The child rows must stay. The build also
+/// has mistakes with which earlier releases started. The nodes start, and warn.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -115,7 +115,7 @@ async fn replaced_at_its_address(fleet: &mut Fleet, build: &Path) -> Result<()> 
 /// Two voters have full disks, so no node can write. Upgraded nodes wait for space, and then
 /// continue. At the end the leader, which has the old build, is removed.
 ///
-/// Past bug: the successor's gate was shut, so it handed leadership back, and the removal failed.
+/// The successor's gate is shut. It must not hand the leadership back, or the removal would fail.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_full_disk_is_waited_for_and_the_old_leader_is_removed() -> Result<()> {
@@ -236,7 +236,7 @@ async fn a_slow_update_runs_once() -> Result<()> {
     })
     .await?;
     let begun = Instant::now();
-    // Past bug: all nodes were shown as offline, because a migration blocks heartbeat writes.
+    // A migration blocks heartbeat writes. The nodes must not be shown as offline for that.
     let mut seen = false;
     while fleet.report(1).await.is_none_or(|report| report.open == 0) {
         let status = String::from_utf8(fleet.cluster.quire(&["schema", "status"])?.stdout)?;
@@ -260,8 +260,8 @@ async fn a_slow_update_runs_once() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// Past bug: the output of `sqlite3 .dump` could not be loaded into a cluster if clients had used
-/// request ids. The node refused the statement that creates its own table `_quire_requests`.
+/// Once clients have used request ids, the output of `sqlite3 .dump` creates the node's own table
+/// `_quire_requests`. A client may not create that table, but the dump must still load.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
 async fn a_dump_with_a_gate_and_request_ids_loads_again() -> Result<()> {

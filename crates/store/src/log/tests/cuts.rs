@@ -382,8 +382,8 @@ fn a_cut_under_a_threaded_log_loses_nothing_acknowledged() {
     }
 }
 
-/// On a full disk, a log opens with a segment that is smaller than usual. Past bug: such a log did
-/// not set `lacks_spare`. Its node accepted entries, could not write them, and stopped.
+/// On a full disk, a log opens with a segment that is smaller than usual. It must set
+/// `lacks_spare`, or its node would accept entries that it cannot write.
 #[test]
 fn a_log_that_opens_on_a_full_disk_says_that_it_cannot_grow() {
     let disk = FakeDisk::new();

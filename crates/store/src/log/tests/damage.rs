@@ -78,8 +78,8 @@ fn a_flipped_byte_in_the_segment_that_was_being_filled_is_damage_too() {
     assert!(matches!(try_open(&disk), Err(LogError::Damaged { .. })));
 }
 
-/// Past bug: all members were killed, and one bit of an acknowledged entry changed on one of them.
-/// That member cut the entry off as a torn tail, and helped to elect a leader without the entry.
+/// All members are killed, and one bit of an acknowledged entry changes on one of them. If that
+/// member cut the entry off as a torn tail, it could help to elect a leader without the entry.
 #[test]
 fn a_flipped_bit_in_the_very_last_group_is_restored() {
     let (disk, model) = ten_groups();
@@ -95,8 +95,8 @@ fn a_flipped_bit_in_the_very_last_group_is_restored() {
     }
 }
 
-/// Past bug: several changed bytes in the last group counted as a torn write. The node cut off an
-/// acknowledged entry without a message, and kept its vote.
+/// Several changed bytes in the last group must not count as a torn write. The node would cut off
+/// an acknowledged entry without a message, and keep its vote.
 #[test]
 fn more_damage_in_the_very_last_group_is_a_lost_end() {
     let (whole, _) = ten_groups();

@@ -209,7 +209,7 @@ fn a_renamed_database_takes_its_files_along() {
         let onto_b = Change::Rename { id: a, from: named("a"), name: named("b"), replaces };
         assert_eq!(script.change(onto_b), Changed::NameTaken(b));
     }
-    // Past bug: a drop that was proposed before a renaming removed the database with its new name.
+    // A drop that was proposed before a renaming must not remove the database under its new name.
     assert_eq!(script.change(Change::Drop { id: a, name: named("b") }), Changed::Missing);
     script.rename("a", "c");
     script.check(&follower);

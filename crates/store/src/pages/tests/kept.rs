@@ -17,7 +17,6 @@ fn after_power_cut(member: &Member) -> Member {
     Member::new(member.disk.after_cut(member.disk.calls(), 0))
 }
 
-/// Past bug: a snapshot wrote all files again, also if only one page differed.
 #[test]
 fn only_the_databases_that_differ_are_written() {
     let (script, known) = script();
@@ -34,7 +33,7 @@ fn only_the_databases_that_differ_are_written() {
     assert_eq!(after_power_cut(&follower).state(), script.leader.state());
 }
 
-/// Past bug: a member whose disk was more than half full never caught up.
+/// Otherwise a member whose disk is more than half full would never catch up.
 #[test]
 fn only_the_databases_that_differ_need_room() {
     let mut script = Script::new();

@@ -29,7 +29,7 @@ fn script_of_many() -> Script {
     script
 }
 
-/// Past bug: each database with waiting images had an open file, until the node had none left.
+/// With an open file for each database, a node would run out of file descriptors.
 #[test]
 fn waiting_images_of_all_databases_share_a_file() {
     let mut script = Script::new();
@@ -91,7 +91,7 @@ fn old_pages_of_all_databases_share_a_file() {
     }
 }
 
-/// Past bug: a follower that could not open a base file marked its database as damaged.
+/// A follower that cannot open a base file must not mark its database as damaged.
 #[test]
 fn a_delta_waits_for_a_file_descriptor() {
     let mut script = script_of_many();
@@ -109,7 +109,7 @@ fn a_delta_waits_for_a_file_descriptor() {
     assert_eq!(follower.state(), script.leader.state());
 }
 
-/// Past bug: a checkpoint waited for six syncs of each database, one after the other.
+/// Each database needs several syncs. One after the other, they would make a checkpoint slow.
 #[test]
 fn the_syncs_of_a_checkpoint_overlap() {
     let script = script_of_many();

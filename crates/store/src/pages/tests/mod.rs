@@ -287,8 +287,8 @@ fn a_cut_transfer_goes_on_where_it_was() {
     }
 }
 
-/// Past bug, found by the simulation: the sync of received pages failed. The next transfer found
-/// these pages in the cache and did not write them again, so a power cut damaged the database.
+/// The sync of received pages fails. The next transfer finds these pages in the cache, but must
+/// write them again. Otherwise a power cut would damage the database.
 #[test]
 fn pages_of_a_failed_transfer_are_durable_after_the_next_one() {
     let (script, _) = script();
@@ -370,8 +370,8 @@ fn the_newest_transfer_takes_over_and_a_complete_one_is_left_alone() {
     assert!(Incoming::begin(&follower.catalog, whole(&view), described).is_ok());
 }
 
-/// Past bug: a node kept two files of each database open all the time. With 121 databases and 260
-/// file descriptors, the node failed to create the next database. Then every start failed.
+/// A database has two files. A node that kept all of them open would fail to create the next
+/// database, and then fail at every start.
 #[test]
 fn more_databases_than_files_may_be_open() {
     let disk = FakeDisk::unrecorded();
@@ -404,8 +404,8 @@ fn more_databases_than_files_may_be_open() {
     assert_eq!(Member::new(late.disk).state(), script.leader.state());
 }
 
-/// Past bug: a missing base file was created again, empty, on its first use. Now the database with
-/// the missing file counts as damaged, and the other databases are still served.
+/// A missing base file must not be created again, empty. Its database counts as damaged, and the
+/// other databases are still served.
 #[test]
 fn a_missing_file_is_damage_of_its_database_alone() {
     let (script, known) = script();
@@ -498,9 +498,9 @@ fn leave_a_checkpoint_file(script: &Script, follower: &Member) {
     }
 }
 
-/// Past bug: a changed byte in `NAME.ckpt` kept the whole node from starting. Now a change inside a
-/// page damages at most that page. If `NAME.ckpt` is unusable and the base is half written, the
-/// whole database is damaged. In both cases the other databases are still served.
+/// A changed byte inside a page of `NAME.ckpt` damages at most that page. If `NAME.ckpt` is
+/// unusable and the base is half written, the whole database is damaged. In both cases the node
+/// starts, and the other databases are still served.
 #[test]
 fn a_changed_checkpoint_file_costs_one_page() {
     let (script, _) = script();
@@ -548,7 +548,7 @@ fn a_changed_checkpoint_file_costs_one_page() {
     assert!(whole > 100 && page > 10 && lost > 10, "{whole}, {page} {lost}");
 }
 
-/// Past bug: a node did not start when its checkpoint record was damaged or missing.
+/// A node starts even if its checkpoint record is damaged or missing.
 #[test]
 fn a_lost_checkpoint_record_has_a_copy() {
     let (script, known) = script();
@@ -570,7 +570,7 @@ fn a_lost_checkpoint_record_has_a_copy() {
     }
 }
 
-/// Past bug: the whole database counted as damaged when only its hashes were damaged or missing.
+/// A database is not lost if only its hashes are damaged or missing.
 #[test]
 fn damaged_hashes_are_computed_again() {
     let (script, known) = script();
@@ -599,7 +599,7 @@ fn damaged_hashes_are_computed_again() {
     }
 }
 
-/// Past bug: in a cluster of one node, one damaged page made the whole database unavailable.
+/// In a cluster of one node, one damaged page must not make the whole database unavailable.
 #[test]
 fn a_lone_member_serves_what_is_whole() {
     let (script, known) = script();
@@ -662,9 +662,9 @@ fn a_part_survives_errors_of_the_disk() {
     assert_eq!(healed, 1);
 }
 
-/// Past bug: the install of a repaired database stopped at a disk error. Then a transfer of all
-/// databases began, and removed the record of the unfinished install. After a restart, the repaired
-/// file did not match the checkpoint record.
+/// The install of a repaired database stops at a disk error. Then a transfer of all databases
+/// begins. If it only removed the record of that install, the repaired file would not match the
+/// checkpoint record after a restart.
 #[test]
 fn a_new_transfer_first_finishes_an_interrupted_install() {
     let (script, known) = script();
