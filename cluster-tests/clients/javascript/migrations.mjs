@@ -107,8 +107,9 @@ async function prismaSql() {
 }
 
 /**
- * Payload sends each statement of a migration alone, with `execute()`. Such a migration stopped at
- * its first PRAGMA over HTTPS. Over a WebSocket, a DELETE after that PRAGMA removed the child rows.
+ * Payload sends each statement of a migration alone, with `execute()`. Such a migration must get
+ * past its first PRAGMA over HTTPS. Over a WebSocket, a DELETE after that PRAGMA must not remove
+ * the child rows.
  */
 async function payloadSql() {
   await db.executeMultiple(`CREATE TABLE parent (id INTEGER PRIMARY KEY, name TEXT);

@@ -1,5 +1,5 @@
-// Two clients of `@libsql/client` share the file of a replica, as two workers or a pool do. Each
-// write of the second one raised WalConflict after it had committed, so a retry stored it again.
+// Two clients of `@libsql/client` share the file of a replica, as two workers or a pool do. No
+// write may raise WalConflict after it has committed, because a retry would store it again.
 //
 // Usage: node replicas.mjs URLS two-clients
 //

@@ -44,7 +44,7 @@ def check_both(db: Any, sql: str, rows: list[tuple[Any, ...]]) -> None:
 
 
 def foreign_keys(directory: Path) -> None:
-    """A device replaces a parent and keeps its child. The push deleted the child, without an error.
+    """A device replaces a parent and keeps its child.
 
     A push must leave the rows that the device has, in whatever order it has changed them.
     """
@@ -76,7 +76,10 @@ def foreign_keys(directory: Path) -> None:
 
 
 def failed_steps(directory: Path) -> None:
-    """The SDK ignores each error of ADD COLUMN. So a column that the server refused was gone after the next pull."""
+    """The SDK ignores each error of ADD COLUMN.
+
+    So a column that the server refuses would be gone after the next pull.
+    """
     remote(SCHEMA)
     db = connect(directory / "a.db")
     push(db, "ALTER TABLE c ADD COLUMN q REFERENCES p(id) DEFAULT 'p1'")
@@ -113,7 +116,7 @@ def token_with(role: str) -> str:
 
 
 def roles(directory: Path) -> None:
-    """Each push needed the role `schema`, so each device could drop tables. For rows, `write` must be enough."""
+    """For rows, the role `write` must be enough. With `schema`, each device could drop tables."""
     writer_token = token_with("write")
     reader_token = token_with("read")
     http("PUT", "replicas")

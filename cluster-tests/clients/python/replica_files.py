@@ -56,7 +56,7 @@ def write_until_killed(path: Path, prefix: str) -> None:
 def kills(directory: Path) -> None:
     """A program that writes in a loop is killed, and starts again.
 
-    A kill between the frames and the note of their number made each later write fail after it had committed.
+    The kill may come between the frames and the note of their number.
     The program must go on, and each write must be stored once.
     """
     create_entries()
@@ -94,7 +94,7 @@ def kills(directory: Path) -> None:
 
 
 def two_clients(directory: Path) -> None:
-    """Two workers open one file. Each write of the second one raised WalConflict, and was stored."""
+    """Two workers open one file. The writes of both must succeed, without a WalConflict."""
     create_entries()
     clients = [connect(directory / "a.db")]
     write(clients[0], "alone")
@@ -113,7 +113,7 @@ def two_clients(directory: Path) -> None:
 
 
 def repair(directory: Path) -> None:
-    """libSQL runs VACUUM on the local file, which then has frames of its own. Each sync failed for ever.
+    """libSQL runs VACUUM on the local file, which then has frames of its own.
 
     The leader must notice that, and send all pages: only some of them would leave a corrupt file.
     """

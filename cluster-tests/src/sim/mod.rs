@@ -192,8 +192,7 @@ impl Run {
         })?;
         let recovery = self.trace.now() - healed;
         // The clients must run until all nodes have joined, because one client is the simulated
-        // operator. Sometimes a new node cannot join until that operator has removed an old member
-        // (seen with seed 41305).
+        // operator. Sometimes a new node cannot join until that operator has removed an old member.
         self.until(LAST_MAX, "every node to join", |run| {
             let mut running = run.places.iter().filter_map(|place| place.member());
             running.all(|member| member.core().applied_index().is_some())
@@ -241,8 +240,7 @@ impl Run {
 
     /// Ends stuck schema migrations, as an operator would: ends their sessions and stops the
     /// migrating nodes. A migration has no timeout: it relies on TCP to resend lost bytes or close
-    /// the connection. The simulated network does neither, so a migration can hang (seen with seed
-    /// 40481).
+    /// the connection. The simulated network does neither, so a migration can hang.
     fn end_migrations(&self) {
         self.shared.asked.borrow_mut().push_back(Ask::EndSilentMigration);
         self.places.iter().filter(|place| place.is_migrating()).for_each(|place| place.stop());

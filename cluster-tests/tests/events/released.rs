@@ -8,8 +8,8 @@ use quire_events::log::{Log, NewEvent};
 use quire_events::poison::State;
 use quire_events::projections::admin;
 
-/// An update got a new table and kept its number. A database that had the number never got the
-/// table. A change of the schema needs a new update.
+/// A change of the schema needs a new update. If a released update got a new table, a database that
+/// already has its number would never get that table.
 #[test]
 fn a_released_update_never_changes() {
     let files = [

@@ -131,8 +131,8 @@ pub async fn old_id(test: TestDb) -> Result<()> {
     Ok(())
 }
 
-/// MariaDB was killed while a connection was being made, and Linux left the client's side open. The
-/// client waited for the server's greeting until its call failed, long after the server was back.
+/// If MariaDB is killed while a connection is being made, Linux may leave the client's side open.
+/// The client must give up waiting for the server's greeting, and connect again.
 pub async fn silent_connection(test: TestDb) -> Result<()> {
     let url = test.url.as_deref().unwrap_or_default();
     let Some(server) = url.split_once('@').and_then(|(_, rest)| rest.split('/').next()) else {

@@ -283,7 +283,7 @@ pub(super) async fn other_writers(cluster: &Cluster, api: &Api) -> Result<()> {
     Ok(store.close().await?)
 }
 
-/// A user asked for the newest event with `order=desc`, and got the oldest.
+/// With `order=desc`, a user gets the newest event first.
 pub(super) async fn backward(cluster: &Cluster, api: &Api) -> Result<()> {
     const READ: &str = "GET logs/orders?order=desc";
     api.ok("PUT logs/orders", "").await?;

@@ -18,8 +18,9 @@ async fn advice(api: &Api, lost: &str) -> Result<Value> {
     Ok(json!([refusal["resume_after"], refusal["restored_head"]]))
 }
 
-/// A backup with 3 events is restored, and 4 more are appended. A reader at 5 guessed 5, and skipped
-/// two events. Then the operator tries other backups, whose heads would be wrong for some readers.
+/// A backup with 3 events is restored, and 4 more are appended. A reader at 5 must be told where to
+/// resume, because a guess of 5 would skip two events. Then the operator tries other backups, whose
+/// heads would be wrong for some readers.
 pub(super) async fn after_restores(cluster: &Cluster, api: &Api) -> Result<()> {
     let backup = |name| quire(cluster, api, &format!("backup DB {}", cluster.scratch(name)), 0);
     let restore =

@@ -108,7 +108,7 @@ fn a_file_at_the_address_is_kept() {
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "mine");
 }
 
-/// The output went to a full disk, and the command exited with 0. A new token was lost in that way.
+/// The output goes to a full disk. With exit code 0, a new token could be lost unnoticed.
 #[test]
 fn lost_output_is_a_failure() {
     for arguments in [["completions", "bash"], ["config", "print"]] {

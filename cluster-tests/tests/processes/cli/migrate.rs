@@ -105,7 +105,7 @@ async fn the_names_of_other_tools_keep_their_order() -> Result<()> {
     Ok(())
 }
 
-/// The up file of a pair was forgotten. Its down file ran in its place, and dropped the table.
+/// The up file of a pair is missing. In its place, the down file would drop the table.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_down");

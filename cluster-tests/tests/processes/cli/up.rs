@@ -224,8 +224,8 @@ pub fn write_chinook(file: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A program from `cargo install` had another SQLite than one from a checkout, and recorded no
-/// changes. `.ci/installs` runs this test on each installed program.
+/// A program from `cargo install` may have another SQLite than one from a checkout, but must record
+/// changes too. `.ci/installs` runs this test on each installed program.
 #[tokio::test]
 #[cfg_attr(lacks = "curl", ignore = "needs curl")]
 async fn an_installed_program_imports_records_backs_up_and_restores() -> Result<()> {

@@ -329,8 +329,8 @@ async fn old_members_ask_the_recovered_node_before_they_vote() -> Result<()> {
     health_says(&cluster, 3, "ok").await
 }
 
-/// A copy for staging named the address of its original as the leader's, until it had listed itself
-/// anew. A client of the copy followed that, and wrote to the original.
+/// A copy for staging must never name the address of its original as the leader's, even before it
+/// has listed itself anew. A client of the copy would write to the original.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_sends_no_client_to_its_original() -> Result<()> {
     let mut cluster = Cluster::start(1).await?;

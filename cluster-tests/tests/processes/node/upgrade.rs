@@ -361,8 +361,8 @@ async fn a_restored_database_passes_the_gate_again() -> Result<()> {
     fleet.check_migrated(&[2, 3]).await
 }
 
-/// A script starts a node, and replaces its database at once. The gate took the new database for
-/// the one that it had just made, and stayed open on the old schema.
+/// A script starts a node, and replaces its database at once. The gate must not take the new
+/// database for the one that it has just made, and stay open on the old schema.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_is_replaced_at_the_first_start_passes_the_gate() -> Result<()> {
     const FIRST: &str = "CREATE TABLE a(x); INSERT INTO a VALUES(250);";

@@ -255,7 +255,7 @@ fn the_builder_gives_the_maintainer_and_the_home_page() -> Result<()> {
     Ok(())
 }
 
-/// A removal once left the node running. A script that records its calls stands in for systemd.
+/// A script that records its calls stands in for systemd.
 #[test]
 #[ignore = "long"]
 fn an_upgrade_restarts_a_running_node_and_a_removal_stops_it() -> Result<()> {

@@ -89,8 +89,8 @@ async fn one_import_serves_all_members_until_the_secret_changes() -> Result<()> 
     Ok(())
 }
 
-/// An operator set `cert_file` for the console, and each client with `ca.pem` failed. In other
-/// clusters, the clients trust only the CA of that file.
+/// An operator sets `cert_file` for the console, and clients with `ca.pem` must still connect. In
+/// other clusters, the clients trust only the CA of that file.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_certificate_for_browsers_breaks_no_other_client() -> Result<()> {
     let mut secure = Secure::start(Options::new(1)).await?;

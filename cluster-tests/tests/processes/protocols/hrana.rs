@@ -195,8 +195,8 @@ async fn a_request_that_has_committed_a_part_is_not_run_again() -> Result<()> {
     Ok(())
 }
 
-/// The answer to a COMMIT is lost, the leader changes, and the program commits again. It was told
-/// that the stored transaction was rolled back.
+/// The answer to a COMMIT is lost, the leader changes, and the program commits again. It must not
+/// be told that the stored transaction was rolled back.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_leader_knows_that_a_commit_is_a_repeat() -> Result<()> {
     let cluster = cluster_tests::Cluster::start(3).await?;
@@ -272,7 +272,8 @@ async fn a_baton_works_once_for_one_user_and_ends_with_its_leader() -> Result<()
     Ok(())
 }
 
-/// libSQL's clients keep the baton of a lost stream, so each later request of theirs failed.
+/// libSQL's clients keep the baton of a lost stream, so a refusal of it would fail all their later
+/// requests.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_leader_replaces_a_stream_unless_a_result_would_be_wrong() -> Result<()> {
     let cluster = cluster_tests::Cluster::start(3).await?;

@@ -291,7 +291,8 @@ async fn an_import_compares_indexes_with_their_tables() -> Result<()> {
     Ok(())
 }
 
-/// A JSON reader kept one of two columns with the same name. Bytes of a text became U+FFFD.
+/// A JSON reader keeps only one of two columns with the same name, so the names must differ. Bytes
+/// of a text must not become U+FFFD.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_column_or_byte_is_lost_in_json() -> Result<()> {
     let (_cluster, mut http) = database("whole", "CREATE TABLE t(n)").await?;
@@ -305,7 +306,7 @@ async fn no_column_or_byte_is_lost_in_json() -> Result<()> {
     Ok(())
 }
 
-/// A statement failed with the conflict rule FAIL, and its first row was committed.
+/// Even with the conflict rule FAIL, the statement's first row must not be committed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_statement_keeps_no_row() -> Result<()> {
     let (_cluster, mut http) = database("partial", "CREATE TABLE u(n UNIQUE)").await?;
@@ -335,7 +336,8 @@ async fn a_failed_statement_keeps_no_row() -> Result<()> {
     Ok(())
 }
 
-/// `curl -d @FILE` removed the line ends. A comment then hid the WHERE, and all rows were deleted.
+/// `curl -d @FILE` removes the line ends. A comment then hides the WHERE, and all rows would be
+/// deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_comment_that_hides_sql_is_refused() -> Result<()> {
     let (_cluster, http) = database("hidden", "CREATE TABLE t(n); INSERT INTO t VALUES(1)").await?;
@@ -361,8 +363,8 @@ async fn a_comment_that_hides_sql_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// Reads with a PRAGMA or the word `replace` waited for the write slot, and ended the transaction
-/// of another client. With the role `read` they were refused.
+/// A PRAGMA or the word `replace` does not make a write of these reads. They must not wait for the
+/// write slot, or end the transaction of another client.
 #[tokio::test(flavor = "multi_thread")]
 async fn several_reads_need_neither_the_write_slot_nor_the_role_write() -> Result<()> {
     let secure = super::Secure::start(Options::new(1)).await?;
@@ -391,7 +393,8 @@ async fn several_reads_need_neither_the_write_slot_nor_the_role_write() -> Resul
     Ok(())
 }
 
-/// nginx speaks HTTP/1.0, where a close ends the answer. Half of a replica's pages passed for all.
+/// nginx speaks HTTP/1.0, where a close ends the answer. Half of a replica's pages must not pass
+/// for all.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cut_answer_of_http_1_0_ends_with_a_reset() -> Result<()> {
     use std::io::{ErrorKind, Read as _, Write as _};

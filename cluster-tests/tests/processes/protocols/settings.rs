@@ -1,5 +1,6 @@
-//! A migration turned foreign keys off and rebuilt a table. The PRAGMA was accepted and did nothing,
-//! so DROP TABLE deleted the rows of the child table. A setting must take effect, or be refused.
+//! A setting must take effect, or be refused. Suppose that a migration turns foreign keys off and
+//! rebuilds a table. If the PRAGMA did nothing, DROP TABLE would delete the rows of the child
+//! table.
 
 mod lone;
 

@@ -1,5 +1,5 @@
-//! A request by HTTP has a slip, and so asks for something else than its author meant. Each of these
-//! was answered with 200, and some have dropped a database.
+//! A request by HTTP has a slip, and so asks for something else than its author meant. It must be
+//! refused, because some of these would drop a database.
 
 use anyhow::{Context, Result};
 use cluster_tests::Cluster;

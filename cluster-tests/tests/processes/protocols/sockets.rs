@@ -309,7 +309,7 @@ async fn half_of_an_emoji_is_replaced() -> Result<()> {
     Ok(())
 }
 
-/// A client pinged before its hello, as RFC 6455 allows. The node took the ping for wrong JSON.
+/// A client pings before its hello, as RFC 6455 allows. The node must not take that for wrong JSON.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_ping_before_the_hello_gets_a_pong() -> Result<()> {
     let cluster = Cluster::start(1).await?;

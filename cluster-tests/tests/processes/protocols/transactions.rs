@@ -78,8 +78,8 @@ async fn after_a_failed_commit_only_begin_and_rollback_run() -> Result<()> {
     Ok(())
 }
 
-/// Python's `libsql` repeats `commit()`. The failure was on a new stream, which gave no baton. So the
-/// second call found no transaction, and the third one returned.
+/// Python's `libsql` repeats `commit()`. A failure on a new stream must give a baton too. Without
+/// one, the second call would find no transaction, and the third one would return.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_that_fails_on_a_new_stream_stays_failed() -> Result<()> {
     let (mut cluster, mut http) = start().await?;
@@ -113,8 +113,8 @@ async fn a_commit_that_fails_on_a_new_stream_stays_failed() -> Result<()> {
     Ok(())
 }
 
-/// A program stored an order, and then its line with `last_insert_rowid()`. Each call has its own
-/// session, so the line belonged to the order 0.
+/// A program stores an order, and then its line with `last_insert_rowid()`. Each call has its own
+/// session, so the line would belong to the order 0.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_cannot_use_the_rowid_of_an_earlier_request() -> Result<()> {
     const ORDER: &str = "INSERT INTO t VALUES(5)";

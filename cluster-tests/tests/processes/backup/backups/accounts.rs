@@ -89,7 +89,7 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
     Ok(())
 }
 
-/// The lost cluster encrypted its backups. Its schedule came back, and wrote plain ones.
+/// The lost cluster encrypted its backups. Its schedule must not come back and write plain ones.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_saved_file_has_the_keys_of_the_schedules() -> Result<()> {
     const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/saved-accounts-2.json");

@@ -23,8 +23,8 @@ fn commit(all: &[Value], version: u64) -> Result<&Value> {
     all.iter().find(|it| it["version"] == version).with_context(|| format!("{version}: {all:?}"))
 }
 
-/// The list said only "schema" and "rows". A DELETE of all rows was not even in it, because SQLite
-/// frees their pages without writing to them.
+/// A DELETE of all rows must be in the list too, although SQLite frees their pages without writing
+/// to them.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_history_has_the_sql_and_the_tables() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;

@@ -56,8 +56,8 @@ async fn wait_for_gap(cluster: &Cluster) -> Result<()> {
     super::wait_for_warning(cluster, cluster.wait_for_leader().await?, "has a gap before").await
 }
 
-/// A cleaning job removed the files of an idle database. Health stayed ok, and the next wrong
-/// DELETE could not be undone. The leader must notice that by itself.
+/// A cleaning job removes the files of an idle database. The leader must notice that by itself, or
+/// the next wrong DELETE could not be undone.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_archive_that_loses_its_files_shows_a_gap_and_gets_a_backup() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
@@ -102,7 +102,7 @@ async fn a_new_leader_finds_each_kind_of_loss() -> Result<()> {
     Ok(())
 }
 
-/// The backup of an idle database was gone, and the next look was an hour away. A drop then took
+/// The backup of an idle database is gone, and the next look is an hour away. A drop must not take
 /// the only copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_first_replaces_a_lost_backup() -> Result<()> {
@@ -115,7 +115,7 @@ async fn a_drop_first_replaces_a_lost_backup() -> Result<()> {
     Ok(())
 }
 
-/// A script ran `archive on` before a migration, and was told of a backup that was gone.
+/// A script runs `archive on` before a migration. It must not be told of a backup that is gone.
 #[tokio::test(flavor = "multi_thread")]
 async fn turning_on_again_replaces_a_lost_backup() -> Result<()> {
     for what in ["shop", "--all"] {
@@ -130,8 +130,8 @@ async fn turning_on_again_replaces_a_lost_backup() -> Result<()> {
     Ok(())
 }
 
-/// The operator changed the key, saw `verify shop` pass, and threw the old key away. The users and
-/// settings were still encrypted for it, so `restore --all` restored nothing.
+/// The operator changes the key, sees `verify shop` pass, and throws the old key away.
+/// `restore --all` must then work with the new key alone, also for the users and settings.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_newest_key_restores_an_idle_cluster() -> Result<()> {
     let (mut old, archive) = start(Options::new(1)).await?;
@@ -180,7 +180,8 @@ async fn kill_leader_of_one(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_for_leader().await.map(drop)
 }
 
-/// Each archive of a place passed `verify`, but a database or the users had no files at all.
+/// Sound archives are not enough. `verify` must fail if a database or the users have no files at
+/// all.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
     let (mut cluster, archive) = start(Options::new(1)).await?;
@@ -264,9 +265,9 @@ fn remove_by_age(minio: &Minio, age: Duration) -> Result<()> {
     Ok(())
 }
 
-/// A bucket removed files at three times `--keep`. An idle database, the users and the mark lost all
-/// their files, while health was ok. After a change of key and of leader, and with that rule, all
-/// must come back on new machines with only the newest key.
+/// A bucket removes files at three times `--keep`. An idle database, the users and the mark must
+/// outlast that. After a change of key and of leader, all must come back on new machines with only
+/// the newest key.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long, needs MinIO"]
 async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> {

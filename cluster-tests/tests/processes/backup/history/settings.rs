@@ -31,8 +31,8 @@ async fn archived(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// An operator undid a mistake with `--into` and two renames. The live database then had no
-/// archive, and no command said so.
+/// An operator undoes a mistake with `--into` and two renames. The live database then has no
+/// archive, and the commands must say so.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
@@ -51,7 +51,7 @@ async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
     warned(&rename("bad", "old")?, "old is archived for 30d, and not for 90d")
 }
 
-/// An archive of a year was off. A rule for all databases then cut it to a month, without a word.
+/// A long archive is off. A shorter time, also from a rule for all databases, must get a warning.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_was_off_is_not_shortened_silently() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
@@ -74,7 +74,7 @@ async fn an_archive_that_was_off_is_not_shortened_silently() -> Result<()> {
     Ok(())
 }
 
-/// Each new database needed its own `archive on`, and some were forgotten.
+/// A new database needs no `archive on` of its own, which an operator could forget.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -115,8 +115,8 @@ async fn a_rule_covers_each_database_until_it_is_turned_off() -> Result<()> {
     Ok(())
 }
 
-/// Each `import --replace` left a row, and after 250 of them `archive on` refused each database. A
-/// rule must not stop at that limit either.
+/// Each `import --replace` leaves the row of a dropped database. Such rows must not make
+/// `archive on` refuse other databases. A rule must not stop at that limit either.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn neither_dropped_databases_nor_a_rule_meet_the_limit_of_archives() -> Result<()> {
@@ -140,8 +140,7 @@ async fn neither_dropped_databases_nor_a_rule_meet_the_limit_of_archives() -> Re
     run(&cluster, &["archive", "on", "t_256", &archive]).map(drop)
 }
 
-/// Each machine had its own storage under the same name. `archive on` succeeded, and the next
-/// leader found nothing there.
+/// Each machine has its own storage under the same name. The next leader would find nothing there.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
     let (first, second) = (Store::start().await?, Store::start().await?);
@@ -166,8 +165,7 @@ async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// The archive's storage was full. The undo waited and failed with "may have no backup", and the
-/// shorter time that would have made room was refused.
+/// The archive's storage is full. The undo must not wait for it, and a shorter time makes room.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     let store = Store::start().await?;
@@ -207,7 +205,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     Ok(())
 }
 
-/// `--keep 6m` was meant as months. It removed the history at once, and said nothing.
+/// A user may mean months by `--keep 6m`. That would remove the history at once.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "script", ignore = "needs script")]
 async fn a_shorter_time_is_a_question_at_a_terminal_and_else_a_warning() -> Result<()> {

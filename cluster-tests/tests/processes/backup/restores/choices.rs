@@ -205,8 +205,8 @@ async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
     Ok(())
 }
 
-/// Production and staging share a place, which has only staging's `shop`. A restore put those rows
-/// into production, and named no cluster.
+/// Production and staging share a place, which has only staging's `shop`. A restore must name that
+/// cluster, and not put its rows into production.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
     let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
@@ -447,7 +447,8 @@ async fn a_version_in_a_gap_is_not_taken_from_a_replaced_database() -> Result<()
     Ok(())
 }
 
-/// A merged segment has a commit, and the index of the log's end. That passed for a lost commit.
+/// A merged segment has a commit, and the index of the log's end. That must not pass for a lost
+/// commit.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
     let (mut cluster, place) = start_with_shop(Options::new(1), &[]).await?;

@@ -265,7 +265,7 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
     Ok(())
 }
 
-/// In the cluster that wrote the archives, the name alone counted as the database.
+/// Even in the cluster that wrote the archives, the name alone does not count as the database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -287,7 +287,8 @@ async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
     Ok(())
 }
 
-/// The successor of a lost cluster has lost its archives. The files of the first one passed for them.
+/// The successor of a lost cluster has lost its archives. The files of the first one must not pass
+/// for them.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -311,7 +312,7 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
 }
 
 /// The archive does not say how the second database was made, as in 0.15. Or the first one has its
-/// line in the cluster from before a recovery. `restore --all` took the empty database.
+/// line in the cluster from before a recovery. `restore --all` must not take the empty database.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {

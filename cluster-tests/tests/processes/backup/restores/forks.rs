@@ -165,7 +165,8 @@ async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
     Ok(())
 }
 
-/// Staging replaces a database that production leaves idle. The refusal offered only staging's rows.
+/// Staging replaces a database that production leaves idle. The refusal must offer production's
+/// rows too.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {

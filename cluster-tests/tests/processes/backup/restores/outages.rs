@@ -54,8 +54,8 @@ fn swap_in_next(cluster: &Cluster) -> Result<()> {
     run(cluster, "database rename next shop").map(drop)
 }
 
-/// The restore gave one of two rows as the last state, and `--all` called the database dropped at a
-/// time when it existed.
+/// The restore must not give one of two rows as the last state. Nor may `--all` call the database
+/// dropped at a time when it existed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
     let (mut old, place) = start_with_short_log().await?;
@@ -77,7 +77,8 @@ async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
     says(&new, &all, 1, &["shop: the time", "is in a gap"]).map(drop)
 }
 
-/// The archives dated the renames at the end of the outage, so a time in it gave the wrong database.
+/// If the archives dated the renames at the end of the outage, a time in it would give the wrong
+/// database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rename_without_a_time_is_a_gap() -> Result<()> {
     let (cluster, place) = start_with_short_log().await?;
@@ -97,7 +98,7 @@ async fn a_rename_without_a_time_is_a_gap() -> Result<()> {
 }
 
 /// An operator has undone a mistake by two renames, and the place has lost the files that say so.
-/// The bad database came back under the live name.
+/// The bad database must not come back under the live name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_rename_is_noticed() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;

@@ -202,7 +202,8 @@ async fn a_plain_backup_after_a_restore_follows_the_earlier_ones() -> Result<()>
     Ok(())
 }
 
-/// A rename is refused, and the database is dropped. Its archive ended under the refused name.
+/// A rename is refused, and the database is dropped. Its archive must not end under the refused
+/// name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_rename_names_no_dropped_database() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;

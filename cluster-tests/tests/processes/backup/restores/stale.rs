@@ -173,7 +173,8 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
     Ok(())
 }
 
-/// `shop` has no history for a time, and later `staging` takes its name. The time gave staging's rows.
+/// `shop` has no history for a time, and later `staging` takes its name. That time must not give
+/// staging's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gap_is_not_filled_by_a_database_that_took_the_name_later() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -569,8 +570,8 @@ async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()>
     Ok(())
 }
 
-/// The file with a wrong commit is lost, and a backup follows that commit. A restore to a time before
-/// the commit gave the backup.
+/// The file with a wrong commit is lost, and a backup follows that commit. A restore to a time
+/// before the commit must not give the backup.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
@@ -605,8 +606,8 @@ async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()>
     Ok(())
 }
 
-/// The file for the time before a rename has no commit. `verify` passed without it, although a
-/// restore to that time failed.
+/// The file for the time before a rename has no commit. `verify` must fail without it, because a
+/// restore to that time would fail.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_file_without_commits_is_named() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;

@@ -34,8 +34,8 @@ pub fn says(output: &Output, code: i32, words: &str) -> Result<()> {
     Ok(())
 }
 
-/// The leader freezes, and is the first of `--server`. The commands that use HTTP waited for it
-/// until their time limit. They must use another member, and make each change once.
+/// The leader freezes, and is the first of `--server`. The commands that use HTTP must not wait for
+/// it until their time limit. They must use another member, and make each change once.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_pass_over_a_frozen_member() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -70,8 +70,8 @@ async fn commands_pass_over_a_frozen_member() -> Result<()> {
     Ok(())
 }
 
-/// A command needs the frozen member itself. It waited for up to a minute, and a weight was set
-/// when the member woke up, long after the command had failed.
+/// A command that needs the frozen member itself fails soon. It must not set a weight when the
+/// member wakes up, long after the command has failed.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn commands_name_a_frozen_member_that_they_need() -> Result<()> {
@@ -101,7 +101,7 @@ async fn commands_name_a_frozen_member_that_they_need() -> Result<()> {
     Ok(())
 }
 
-/// One of three members is dead, so the next failure stops all writes. Monitoring saw nothing.
+/// One of three members is dead, so the next failure stops all writes. Monitoring must see that.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_member_is_a_warning_until_it_is_back() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -135,8 +135,8 @@ async fn a_dead_member_is_a_warning_until_it_is_back() -> Result<()> {
     run(&cluster, &["cluster", "list", "--strict"]).map(drop)
 }
 
-/// Two of three members freeze. The third refused HTTP requests only after up to 15 s, although a
-/// request waits 5 s for a leader.
+/// Two of three members freeze. A request waits 5 s for a leader, and the third member must refuse
+/// it soon after.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn http_refuses_in_time_without_a_majority() -> Result<()> {

@@ -10,7 +10,7 @@ use rusqlite::Connection;
 use super::absent::says;
 
 /// A program crashes, and leaves `out.db-wal`. The operator removes `out.db`, and restores to that
-/// name. SQLite then showed the old row, and none of the restored ones.
+/// name. With that log, SQLite would show the old row, and none of the restored ones.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_side_file_of_sqlite_is_refused() -> Result<()> {
     let cluster = Cluster::start(1).await?;

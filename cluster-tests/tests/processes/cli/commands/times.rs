@@ -24,8 +24,8 @@ fn count(cluster: &Cluster, zone: &str, as_of: &str) -> Result<Output> {
     Ok(command.args(["--as-of", as_of, "shop", "SELECT count(*) FROM t"]).output()?)
 }
 
-/// An operator notes the time, and then makes a risky change. A restore to the noted time included
-/// that change in half of all tries.
+/// An operator notes the time, and then makes a risky change. A restore to the noted time must
+/// never include that change.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_includes_no_write_that_began_after_it() -> Result<()> {
     let cluster = start().await?;
@@ -56,7 +56,7 @@ async fn a_time_includes_no_write_that_began_after_it() -> Result<()> {
     Ok(())
 }
 
-/// `TZ=CEST` is no zone, and counted as UTC. So the restore was two hours off, without a word.
+/// `TZ=CEST` is no zone. If it counted as UTC, the restore would be two hours off.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_says_how_it_read_a_time() -> Result<()> {
     let cluster = start().await?;

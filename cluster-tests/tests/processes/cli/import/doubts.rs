@@ -57,7 +57,7 @@ pub async fn check_all(database: &'static str, doubts: &[Doubt<'_>]) -> Result<(
     Ok(())
 }
 
-/// A town has 12.500 people. That was stored as 12.5, unless semicolons separated the fields.
+/// A town has 12.500 people. That must not silently become 12.5, whatever separates the fields.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_point_may_group_thousands() -> Result<()> {
     let desk = Desk::new("thousands").await?;
@@ -87,7 +87,7 @@ async fn a_point_may_group_thousands() -> Result<()> {
         .await
 }
 
-/// Versions, lists, telephone numbers and long amounts became other values without a word.
+/// Versions, lists, telephone numbers and long amounts must not become other values without a word.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_number_that_differs_from_its_text_gets_a_warning() -> Result<()> {
@@ -123,7 +123,7 @@ async fn a_number_that_differs_from_its_text_gets_a_warning() -> Result<()> {
     check_all("numbers", &doubts).await
 }
 
-/// After an import, `deleted_at IS NULL` and `WHERE active` found nothing.
+/// If these words stayed texts, `deleted_at IS NULL` and `WHERE active` would find nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn words_for_null_and_for_booleans_are_read_or_named() -> Result<()> {
     let dated = "CREATE TABLE t(id INTEGER, deleted_at DATETIME)";
@@ -169,7 +169,7 @@ async fn escapes_and_quotes_do_not_stay_unnoticed() -> Result<()> {
     check_all("escapes", &doubts).await
 }
 
-/// A header of sizes became a row, and a whole file of JSON became one row.
+/// A header of sizes may be read as a row, and a whole file of JSON as one row.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
@@ -224,8 +224,8 @@ async fn a_doubt_about_the_layout_gets_a_warning() -> Result<()> {
     check_all("layouts", &doubts).await
 }
 
-/// A birth in 55 was in 2055, two zones gave one time, and a form swapped day and month in the
-/// dates that it fitted.
+/// No import may silently put a birth in 55 into 2055, or give two zones one time. A form that fits
+/// only some dates is refused, because it may swap day and month in those.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_date_loses_nothing() -> Result<()> {
     let desk = Desk::new("dates").await?;

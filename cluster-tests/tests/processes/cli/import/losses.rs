@@ -9,8 +9,8 @@ use super::tables::{CLEAN, Desk, NEW, REAL, T};
 use super::{CLUSTER, state};
 use cluster_tests::commands::{refused, refused_at_last, run};
 
-/// A spreadsheet ends with empty rows. `--skip-last 3` counted other lines than the user, and
-/// dropped a row of data. A first row with empty fields was taken for a title.
+/// A spreadsheet ends with empty rows, so `--skip-last 3` may count other lines than the user, and
+/// drop a row of data. A first row with empty fields may look like a title.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_line_that_may_be_data_is_not_skipped_silently() -> Result<()> {
     let sheet = "name,qty\ntea,1\nsalt,2\n,\nSource: office,\n,\n";
@@ -61,8 +61,8 @@ async fn numbers_for_booleans_leave_ids_and_amounts_alone() -> Result<()> {
     unanswered.by("import --booleans 1/2").or("--null-in agrees=0", "1,NULL 2,0").check(&desk).await
 }
 
-/// pandas writes the index of a frame as labels, and an API puts facts beside its rows. Both were
-/// stored nowhere.
+/// pandas writes the index of a frame as labels, and an API puts facts beside its rows. Neither may
+/// be lost silently.
 #[tokio::test(flavor = "multi_thread")]
 async fn labels_are_stored_and_other_keys_are_named() -> Result<()> {
     let desk = Desk::new("labels").await?;
@@ -80,7 +80,7 @@ async fn labels_are_stored_and_other_keys_are_named() -> Result<()> {
     desk.check(NEW, rows_in, r#"{"data":[{"a":1}],"data":[{"a":2}]}"#, Ok(("1 2", ""))).await
 }
 
-/// October became 2024.1, a telephone number an integer, and a list a fraction.
+/// October may become 2024.1, a telephone number an integer, and a list a fraction.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_text_that_became_a_number_gets_a_warning() -> Result<()> {
     let phones = "tel;p\n555 123 456;1,5\n";
@@ -130,7 +130,7 @@ async fn a_time_that_sqlite_cannot_read_gets_a_warning() -> Result<()> {
     Ok(())
 }
 
-/// SQLite says BLOB for a view's column without a type, so `10` became one byte.
+/// SQLite says BLOB for a view's column without a type, so `10` would become one byte.
 #[tokio::test(flavor = "multi_thread")]
 async fn digits_for_a_view_do_not_become_bytes_silently() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -152,7 +152,7 @@ async fn digits_for_a_view_do_not_become_bytes_silently() -> Result<()> {
     Ok(())
 }
 
-/// Milliseconds gave the year 57971, and a form that fitted nothing was silent.
+/// Read as seconds, milliseconds would give the year 57971. A form that fits nothing is named too.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
     let doubts = [
@@ -187,8 +187,8 @@ async fn a_value_that_its_form_does_not_fit_gets_a_warning() -> Result<()> {
     check_all("forms", &doubts).await
 }
 
-/// The dump of a damaged database ended with ROLLBACK, and lost a table under `--strict`. Others
-/// stored NULL for a parameter, and rounded MySQL's decimals.
+/// The dump of a damaged database ends with ROLLBACK, which would lose a table. Others would store
+/// NULL for a parameter, or round MySQL's decimals.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_loses_nothing_silently() -> Result<()> {
     const START: &str = "CREATE TABLE t(b BLOB, d DECIMAL(30, 10), u UUID, s TEXT);\n";
@@ -264,7 +264,7 @@ async fn the_blobs_of_mysql_stay_blobs() -> Result<()> {
     Ok(())
 }
 
-/// mydumper puts texts in double quotes. Their escapes were stored as they stood.
+/// mydumper puts texts in double quotes.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_escapes_of_mysql_count_in_double_quotes_too() -> Result<()> {
     const DUMP: &str = r#"-- MySQL dump 10.13
@@ -283,7 +283,7 @@ async fn the_escapes_of_mysql_count_in_double_quotes_too() -> Result<()> {
     Ok(())
 }
 
-/// The counts of the grades `A`, `A+` and `A-` all went into the column `A`.
+/// The counts of the grades `A`, `A+` and `A-` could all go into the column `A`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_that_may_mean_another_column_gets_a_warning() -> Result<()> {
     let grades = r#"{"k":1,"A":5} {"k":2,"A-":7}"#;
@@ -297,7 +297,8 @@ async fn a_name_that_may_mean_another_column_gets_a_warning() -> Result<()> {
     check_all("other-names", &doubts).await
 }
 
-/// A `-wal` beside a link was passed over, and that of an older database replaced the file's rows.
+/// SQLite would pass over a `-wal` beside a link. That of an older database would replace the
+/// file's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wal_that_sqlite_would_mistake_is_named() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -318,7 +319,7 @@ async fn a_wal_that_sqlite_would_mistake_is_named() -> Result<()> {
     refused(&cluster.quire(&["import", "mistaken", &plain])?, "is of another database")
 }
 
-/// `--ignore T` left out the temperature, and the time `t` with it.
+/// `--ignore T` means the temperature. It must not leave out the time `t` with it.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ignored_name_takes_no_other_column_along() -> Result<()> {
     let desk = Desk::new("ignored-twins").await?;
@@ -329,7 +330,7 @@ async fn an_ignored_name_takes_no_other_column_along() -> Result<()> {
     Ok(())
 }
 
-/// A crash had zeroed the end of one file. Another had two pages, with their columns swapped.
+/// A crash has zeroed the end of one file. Another has two pages, with their columns swapped.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_zeroed_or_joined_file_does_not_pass() -> Result<()> {
     let desk = Desk::new("zeroed").await?;
@@ -411,8 +412,8 @@ async fn invented_keys_and_values_that_are_nearly_numbers_are_named() -> Result<
     check_all("nearly", &doubts).await
 }
 
-/// A list of colours has no header, and lost its first row. Two joined lists of addresses each have
-/// one, and the second became a row.
+/// A list of colours has no header, and would lose its first row. Two joined lists of addresses
+/// each have one, and the second would become a row.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_header_with_one_word_is_named() -> Result<()> {
     let emails = "CREATE TABLE t(email TEXT)";
@@ -426,7 +427,7 @@ async fn a_repeated_header_with_one_word_is_named() -> Result<()> {
     check_all("one_word", &doubts).await
 }
 
-/// The user listed the columns in the order of the table, and so swapped debit and credit.
+/// The user lists the columns in the order of the table, and so swaps debit and credit.
 #[tokio::test(flavor = "multi_thread")]
 async fn columns_in_another_order_than_the_header_are_named() -> Result<()> {
     let desk = Desk::new("moved").await?;

@@ -29,8 +29,8 @@ fn load(desk: &Desk, command: &str, text: &[u8]) -> Result<()> {
     Ok(())
 }
 
-/// A user ended an import with Ctrl-C, and resumed it at the last number that it had printed. That
-/// was one part behind, so a thousand rows were stored twice.
+/// A user ends an import with Ctrl-C, and resumes it. The last printed number may be one part
+/// behind, so a wrong number must be refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_import_stores_each_row_once() -> Result<()> {
     const COUNT: i64 = 20_000;

@@ -72,8 +72,7 @@ async fn a_refusal_of_json_names_the_option_that_loads_it() -> Result<()> {
     Ok(())
 }
 
-/// A user exports one table as SQL, and wants it back. Two messages led to `--replace`, which
-/// removed all other tables.
+/// A user exports one table as SQL, and wants it back. `--replace` would remove all other tables.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -111,7 +110,7 @@ async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
     Ok(())
 }
 
-/// The advice was to run any dump in the database. That of `sqlite3` resets all counters.
+/// The advice must not be to run any dump in the database. That of `sqlite3` resets all counters.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_advice_to_add_a_dump_leaves_other_tables_alone() -> Result<()> {
     let cluster = CLUSTER.get().await?;

@@ -82,8 +82,8 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
     Ok(())
 }
 
-/// A program has its file open, with commits in the `-wal`. A pipe brought only the older rows, and
-/// the import said nothing.
+/// A program has its file open, with commits in the `-wal`. A pipe brings only the older rows, so
+/// the import must warn.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -112,7 +112,7 @@ async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     Ok(())
 }
 
-/// A program has crashed in a transaction. With `< FILE`, the import stored half of it.
+/// A program has crashed in a transaction. With `< FILE`, the import must not store half of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redirected_file_is_read_with_its_journal() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -148,8 +148,8 @@ async fn an_import_in_parts_can_be_resumed() -> Result<()> {
     desk.check(NEW, &strict, "n\n1\n2\n3\n4\n", Ok(("1 2 3 4", ""))).await
 }
 
-/// Another client writes during a long import. The node rolled the import back each time, and the
-/// message only said "send ROLLBACK first".
+/// Another client writes during a long import. The node rolls the import back, and the message must
+/// say what helps.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_long_import_beside_a_writer_names_commits_in_parts() -> Result<()> {
@@ -182,7 +182,7 @@ async fn a_long_import_beside_a_writer_names_commits_in_parts() -> Result<()> {
 }
 
 /// A survey has 2,000 questions, and its header spells each name with other punctuation than the
-/// table. Each name was compared with each column.
+/// table. Comparing each name with each column would be slow.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_widest_header_is_matched_by_its_letters() -> Result<()> {
     let desk = Desk::new("wide").await?;

@@ -8,7 +8,7 @@ use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder};
 use crate::cli::import::{CLUSTER, integer};
 use cluster_tests::commands::{refused, run, warned};
 
-/// Two files had one number. The message advised to skip the up file, and the down file ran.
+/// Two files have one number. Even if the user skips the up file, the down file must not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -66,7 +66,7 @@ async fn an_applied_file_is_not_judged_again() -> Result<()> {
     Ok(())
 }
 
-/// Each of these files was applied, and stored NULL or ran SQL that its tool would not run.
+/// Each of these files would store NULL, or run SQL that its tool would not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_objections");
@@ -125,8 +125,8 @@ async fn placeholders_are_filled_as_their_tools_do() -> Result<()> {
     Ok(())
 }
 
-/// Two files used a temporary table of one name. The second also saw the rows of the first, but
-/// only when both ran together.
+/// Two files use a temporary table of one name. The second must not see the rows of the first, even
+/// when both run together.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_temporary_table_ends_with_its_file() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_temporary");
@@ -152,7 +152,7 @@ async fn a_temporary_table_ends_with_its_file() -> Result<()> {
     Ok(())
 }
 
-/// The second file had ended its own savepoint, so it rolled back to that of the first file.
+/// The second file has ended its own savepoint. It must not roll back to that of the first file.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_file_undoes_an_earlier_one() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_savepoints");
@@ -165,7 +165,8 @@ async fn no_file_undoes_an_earlier_one() -> Result<()> {
     Ok(())
 }
 
-/// The file seemed to save the child rows, so the rebuild fired the cascade, and rows were lost.
+/// The file only seems to save the child rows. If the rebuild fired the cascade, rows would be
+/// lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -201,7 +202,8 @@ async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
     Ok(())
 }
 
-/// The file seemed to drop the child table unused, so the drop of its parent emptied it first.
+/// The file only seems to drop the child table unused. The drop of its parent must not empty it
+/// first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_that_is_read_through_a_view_keeps_its_rows() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_views");
@@ -224,7 +226,7 @@ async fn a_child_that_is_read_through_a_view_keeps_its_rows() -> Result<()> {
     warned(&migrate("DROP VIEW w; DROP VIEW v; DROP TABLE t")?, "may fire the triggers of t")
 }
 
-/// Each of these patterns was ignored, and the file ran.
+/// If such a pattern were ignored, the file that it means would run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_wrong_skip");
@@ -240,7 +242,7 @@ async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
     Ok(())
 }
 
-/// The up file was missing, so the name did not count as that of a down file.
+/// The name counts as that of a down file, even if the up file is missing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_down_file_does_not_run() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_downgrade");
@@ -275,7 +277,7 @@ async fn a_down_file_that_only_shares_a_number_warns() -> Result<()> {
     warned(&cluster.quire(&["migrate", name, dir])?, "1_drill_down.sql does not run")
 }
 
-/// An earlier file has saved the child rows, so the rebuild seemed to need no cascade.
+/// An earlier file has saved the child rows, so the rebuild seems to need no cascade.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_doubled");
@@ -294,7 +296,7 @@ async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
     Ok(())
 }
 
-/// The name of a file was read as the number of a directory, and skipped its namesakes with it.
+/// The name of a file may also be read as the number of a directory, or fit its namesakes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_with_two_readings_skips_no_file() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_two_readings");

@@ -50,7 +50,7 @@ fn files(names: &str) -> Vec<(&str, &str)> {
     files
 }
 
-/// A user imported a database, and forgot `--baseline`. All files ran again, and changed the data.
+/// A user imports a database, and forgets `--baseline`. The files must not run again on its data.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_run_names_the_baseline_of_each_tool() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -240,8 +240,8 @@ async fn a_repeatable_file_of_flyway_is_taken_over() -> Result<()> {
     Ok(())
 }
 
-/// Another branch had applied its own file under the number 2. The command advised `--baseline 2`,
-/// so our file never ran.
+/// Another branch has applied its own file under the number 2. With `--baseline 2`, our file would
+/// never run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_of_another_file_implies_no_baseline() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -279,7 +279,8 @@ async fn a_history_of_another_file_implies_no_baseline() -> Result<()> {
     Ok(())
 }
 
-/// A script kept its `--baseline`. A database that was behind recorded a file, and never ran it.
+/// A script keeps its `--baseline`. A database that is behind must not record a file that it never
+/// ran.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_skips_no_file_that_a_history_lacks() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -315,8 +316,8 @@ async fn a_dirty_file_is_completed_or_undone() -> Result<()> {
     Ok(())
 }
 
-/// golang-migrate orders dates of two widths by number. The advised baseline ran an applied file
-/// again, or recorded a pending one.
+/// golang-migrate orders dates of two widths by number. The advised baseline must not run an
+/// applied file again, or record a pending one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_highest_version_is_read_by_number() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -438,7 +439,7 @@ async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
     warned(&output, "the database lacks their tables sale\n").map(drop)
 }
 
-/// goose has made its table, and applied nothing. The files were recorded without a word.
+/// goose has made its table, and applied nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_beside_an_empty_history_gets_a_warning() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_empty_history");
@@ -448,7 +449,8 @@ async fn a_baseline_beside_an_empty_history_gets_a_warning() -> Result<()> {
     warned(&output, "the history in goose_db_version has no applied file").map(drop)
 }
 
-/// goose runs a file in a transaction, where SQLite ignores the PRAGMA. Here it deleted a child row.
+/// goose runs a file in a transaction, where SQLite ignores the PRAGMA. If it took effect here, it
+/// would delete a child row.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_keys_stay_off");
@@ -461,7 +463,7 @@ async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
     Ok(())
 }
 
-/// A statement that was added to an applied file was recorded as applied without a word.
+/// A statement that was added to an applied file must not be recorded as applied without a word.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_over_an_edited_file_warns() -> Result<()> {
     const OF_FIRST: &str = "5d4bd4c647fd0ec7987b4c0f9817570a384ff578636f5f5304658aa3d6a026b0";
@@ -502,7 +504,8 @@ async fn the_checksum_tells_apart_two_files_of_one_time() -> Result<()> {
     refused(&cluster.quire(&["migrate", name, dir])?, "has applied the files up to 0002_b.sql")
 }
 
-/// A merge has given an applied migration a later time. The advised baseline let it run again.
+/// A merge has given an applied migration a later time. The advised baseline must not let it run
+/// again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_renumbered");

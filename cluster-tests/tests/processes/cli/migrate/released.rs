@@ -8,8 +8,8 @@ use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder, states};
 use crate::cli::import::{CLUSTER, integer};
 use cluster_tests::commands::{refused, run, warned};
 
-/// One file left a child table without its parent, and a later one repaired that. The first was
-/// refused, so the folder could not create a database.
+/// One file leaves a child table without its parent, and a later one repairs that. The folder must
+/// still be able to create a database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_file_may_repair_a_foreign_key() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -36,7 +36,8 @@ async fn a_later_file_may_repair_a_foreign_key() -> Result<()> {
     Ok(())
 }
 
-/// A file deleted two old orphans, and lost the parent of a third row. The count fell, so it passed.
+/// A file deletes two old orphans, and loses the parent of a third row. The count of orphans falls,
+/// but the new one must be reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn old_orphans_hide_no_new_one() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_orphans");
@@ -66,7 +67,7 @@ async fn files_can_run_without_foreign_keys() -> Result<()> {
     Ok(())
 }
 
-/// Each of these forms is usual with some tool, and was refused.
+/// Each of these forms is usual with some tool.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_statements_of_other_tools_are_accepted() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_forms");
@@ -95,7 +96,8 @@ async fn the_statements_of_other_tools_are_accepted() -> Result<()> {
     Ok(())
 }
 
-/// A project went from days to timestamps and back. March ran before the second of January.
+/// A project goes from days to timestamps and back. March must not run before the second of
+/// January.
 #[tokio::test(flavor = "multi_thread")]
 async fn dates_of_different_widths_are_ordered_as_dates() -> Result<()> {
     let cluster = &*CLUSTER.get().await?;
@@ -143,7 +145,7 @@ async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
     Ok(())
 }
 
-/// Flyway also runs the files in directories. They were left out, with "up to date".
+/// Flyway also runs the files in directories. They must not be left out with a mere "up to date".
 #[tokio::test(flavor = "multi_thread")]
 async fn files_in_a_directory_run_or_are_named() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_nested");
@@ -174,7 +176,7 @@ async fn files_in_a_directory_run_or_are_named() -> Result<()> {
     Ok(())
 }
 
-/// goose has run a migration in Go. The folder was refused, even with a baseline after it.
+/// goose has run a migration in Go. With a baseline after it, the folder is accepted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_covers_a_migration_in_another_language() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_go");
@@ -224,7 +226,8 @@ async fn a_history_of_format_2_is_read() -> Result<()> {
     Ok(())
 }
 
-/// Flyway and goose fill placeholders. In a string, the placeholder itself was stored.
+/// Flyway and goose fill placeholders. In a string, the placeholder itself must not be stored
+/// silently.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_placeholder_is_filled_or_named() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_placeholder");
@@ -274,7 +277,7 @@ async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
     Ok(())
 }
 
-/// A wrong line in `down-sections` cut the WHERE off a statement.
+/// A wrong line in `down-sections` would cut the WHERE off a statement.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_section_cannot_begin_inside_a_statement() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_cut");
@@ -287,7 +290,8 @@ async fn a_down_section_cannot_begin_inside_a_statement() -> Result<()> {
     Ok(())
 }
 
-/// `--recursive` ran the down files in `rollbacks`, and a listed file silently lost its value.
+/// `--recursive` must not run the down files in `rollbacks`. A listed file must not silently lose
+/// its value.
 #[tokio::test(flavor = "multi_thread")]
 async fn down_directories_do_not_run_and_an_unused_value_is_named() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_rollbacks");

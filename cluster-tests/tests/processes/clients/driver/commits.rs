@@ -201,9 +201,9 @@ async fn pay_with(
     Ok(())
 }
 
-/// A transaction passes its limit only at COMMIT. After the code 13, dqlite's Python client forgot
-/// the transaction, and its second `commit()` returned. Our own client must still get 13, or it
-/// would run the transaction again.
+/// A transaction passes its limit only at COMMIT. After the code 13, dqlite's Python client would
+/// forget the transaction, and its second `commit()` would return. Our own client must still get
+/// 13, or it would run the transaction again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_that_is_too_large_ends_the_transaction() -> Result<()> {
     const INSERT: &str = "INSERT INTO t VALUES(randomblob(900000))";

@@ -92,8 +92,8 @@ async fn each_database_that_is_refused_has_an_option() -> Result<()> {
     Ok(())
 }
 
-/// The two versions of SQLite write 0.1 + 0.2 as different texts. A healthy index on that text was
-/// refused on the way in, and made a DELETE fail after the way out.
+/// The two versions of SQLite write 0.1 + 0.2 as different texts. A healthy index on that text must
+/// not be refused on the way in, or make a DELETE fail after the way out.
 #[tokio::test]
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
 async fn indexes_on_expressions_work_after_both_moves() -> Result<()> {

@@ -143,7 +143,8 @@ async fn members_that_are_recovered_apart_wait_for_the_newest() -> Result<()> {
 }
 
 /// The first member gets a second list, as the only voter. Another member still has the first list,
-/// and calls it. The first member took that for a sign that it had founded a second cluster.
+/// and calls it. The first member must not take that for a sign that it has founded a second
+/// cluster.
 #[tokio::test]
 #[ignore = "long"]
 async fn a_recovered_first_member_goes_on_beside_an_earlier_recovery() -> Result<()> {

@@ -1,5 +1,6 @@
 //! An operator empties a member's directory, as is usual with dqlite. The first member then looks
-//! like the founder of a new cluster, and once founded a second one, which the other hosts followed.
+//! like the founder of a new cluster, but must not found a second one, which the other hosts would
+//! follow.
 
 use std::fs;
 use std::path::Path;

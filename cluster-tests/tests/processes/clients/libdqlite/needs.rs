@@ -1,4 +1,4 @@
-//! What dqlite's hosts need, and the rules of `quire serve` once denied them.
+//! What dqlite's hosts need, even where the rules of `quire serve` would deny it.
 
 use std::fs;
 use std::path::Path;

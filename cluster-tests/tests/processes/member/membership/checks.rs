@@ -9,8 +9,8 @@ use cluster_tests::{Cluster, Options, wait_for};
 use crate::cli::commands::absent::says;
 use crate::protocols::follower;
 
-/// All members get new addresses, and the operator gives each the same `--join` with all of them.
-/// Each exited, because the list had its own address.
+/// All members get new addresses, and the operator gives each the same `--join` with all of them. A
+/// member must accept its own address in that list.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_members_move_with_one_list() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -35,8 +35,8 @@ async fn all_members_move_with_one_list() -> Result<()> {
     says(&cluster.quire(&["sql", "shop", "SELECT a FROM t"])?, 0, "kept")
 }
 
-/// A voter is dead, and the operator removes the leader. That was refused, but only after
-/// leadership had moved, which ends all open transactions.
+/// A voter is dead, and the operator removes the leader. The refusal must come before leadership
+/// moves, because a move ends all open transactions.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_removal_leaves_leadership_where_it_is() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
@@ -51,8 +51,8 @@ async fn a_refused_removal_leaves_leadership_where_it_is() -> Result<()> {
     Ok(())
 }
 
-/// The stand-by of an idle cluster has died, and the operator makes it a voter. It lacked no entry,
-/// so it got the vote, and the cluster lost its quorum.
+/// The stand-by of an idle cluster has died, and the operator makes it a voter. It lacks no entry,
+/// but with its vote the cluster would lose its quorum.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_member_gets_no_vote() -> Result<()> {
     let mut cluster = Cluster::start(2).await?;
@@ -71,7 +71,8 @@ async fn a_dead_member_gets_no_vote() -> Result<()> {
     run(&cluster, &["sql", "shop", "CREATE TABLE t(a)"]).map(drop)
 }
 
-/// The operator makes a fourth member a voter. The command said nothing, and soon three voted.
+/// The operator makes a fourth member a voter. Soon only three vote again, and the command must say
+/// so.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_role_that_will_not_last_names_the_setting() -> Result<()> {
     let mut cluster = Cluster::start_with(Options::new(3).set("roles.offline_after", "3s")).await?;
@@ -85,7 +86,7 @@ async fn a_role_that_will_not_last_names_the_setting() -> Result<()> {
     .await
 }
 
-/// The target of a transfer dies in the middle of it. The command failed only after 5 s.
+/// The target of a transfer dies in the middle of it. The command must not wait for its timeout.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_transfer_ends_when_its_target_dies() -> Result<()> {

@@ -15,7 +15,7 @@ const STOCK: (&str, &str) =
 /// What a project wrote when it found that the table was missing.
 const AGAIN: (&str, &str) = ("0002_again.sql", "CREATE TABLE stock(n, m);");
 
-/// `schema check` said ok for a goose file, and then the node dropped the table.
+/// The down section of a goose file would drop the table.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_and_the_check_skip_a_down_section() -> Result<()> {
     let mut fleet = Fleet::old().await?;

@@ -1,5 +1,5 @@
-//! The release 0.15 still called itself 0.14.0, so an operator could not tell which of the two ran.
 //! Each build must have a higher number than every recorded release, and say it everywhere.
+//! Otherwise an operator could not tell which one runs, as with 0.15, which calls itself 0.14.0.
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::tools::LAST_RELEASE;

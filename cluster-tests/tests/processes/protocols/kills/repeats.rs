@@ -166,24 +166,24 @@ async fn the_ids_of_a_follower_change_no_answer() -> Result<()> {
     run_patiently("unnoticed").await
 }
 
-/// Writes with large answers went through a follower. Their ids pushed out a client's key, so its
-/// payment ran twice. A follower's id that is pushed out itself must not run twice either.
+/// Writes with large answers go through a follower. If their ids pushed out a client's key, its
+/// payment would run twice. A follower's id that is pushed out itself must not run twice either.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn the_ids_of_a_follower_push_out_no_key() -> Result<()> {
     run_patiently("budget").await
 }
 
-/// A follower's id failed a COMMIT after `query_only`, and fixed `auto_vacuum` in an empty database.
-/// A follower also repeated a lone `PRAGMA foreign_keys`, although the leader stores it.
+/// A follower's id must not fail a COMMIT after `query_only`, or fix `auto_vacuum` in an empty
+/// database. Nor may a follower repeat a lone `PRAGMA foreign_keys`, which the leader stores.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn a_follower_respects_settings() -> Result<()> {
     run_patiently("settings").await
 }
 
-/// A client sent a lone OFF and a DELETE on one socket without waiting. The DELETE overtook the OFF,
-/// and removed the child rows.
+/// A client sends a lone OFF and a DELETE on one socket without waiting. If the DELETE overtook the
+/// OFF, it would remove the child rows.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn a_write_on_a_socket_waits_for_a_lone_statement() -> Result<()> {
@@ -205,8 +205,8 @@ async fn writers_at_a_follower_outlast_the_leader() -> Result<()> {
     Faults::start(Options::new(3)).await?.run("writers").await
 }
 
-/// One write through a follower made the table of its ids. An ORM on dqlite's protocol then found
-/// that table, and failed to drop it.
+/// One write through a follower makes the table of its ids. An ORM that found that table would try
+/// to drop it, and fail.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_protocol_lists_the_ids_of_a_follower() -> Result<()> {
     let cluster = Cluster::start(3).await?;

@@ -144,8 +144,8 @@ async fn each_replica_of_libsql_gets_all_that_it_lacks() -> Result<()> {
     http.send(&format!("POST /db/shop/sync/{generation}/1/2"), "").await?.refuses(409, "REFUSED")
 }
 
-/// Three clients share one file, so each asks for frames that the file has. They got other pages,
-/// and failed for ever. A frame must keep its page: through each member, after later commits and
+/// Three clients share one file, so each asks for frames that the file has. With other pages, they
+/// would fail for ever. A frame must keep its page: through each member, after later commits and
 /// checkpoints, after a change of leader, and after a restore.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frame_keeps_its_page() -> Result<()> {
@@ -244,8 +244,9 @@ async fn frames_that_the_leader_has_dropped_end_the_generation() -> Result<()> {
     Ok(())
 }
 
-/// One client of a file loses the answer with a bridge. The other one crosses that bridge, and fills
-/// the write-ahead log with later frames. The first client then failed to store the bridge.
+/// One client of a file loses the answer with a bridge. The other one crosses that bridge, and
+/// fills the write-ahead log with later frames. The first client must still be able to store the
+/// bridge.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_has_stopped_at_a_bridge_goes_on_behind_another() -> Result<()> {
     let cluster = Cluster::start(3).await?;
@@ -270,7 +271,7 @@ async fn a_client_that_has_stopped_at_a_bridge_goes_on_behind_another() -> Resul
 }
 
 /// A program is killed just before the last request of a sync, and restarts at once. Its first sync
-/// looked like that request, and so missed the commits in between.
+/// looks like that request, but must not miss the commits in between.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sync_after_a_restart_has_all_commits() -> Result<()> {
     let cluster = Cluster::start(3).await?;

@@ -103,7 +103,8 @@ async fn a_push_fails_only_for_a_new_broken_reference() -> Result<()> {
     Ok(())
 }
 
-/// The server has renamed the column of the key. The device's changes found no row, and were lost.
+/// The server has renamed the column of the key. The device's changes would find no row, and be
+/// lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_push_by_a_renamed_key_fails() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -123,8 +124,8 @@ async fn a_push_by_a_renamed_key_fails() -> Result<()> {
     Ok(())
 }
 
-/// A device gave up on a push, changed the row again, and pushed that. Then the first push arrived,
-/// and set the row back.
+/// A device gives up on a push, changes the row again, and pushes that. Then the first push
+/// arrives.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_push_sets_no_row_back() -> Result<()> {
     const NOTE: &str = "INSERT INTO turso_sync_last_change_id(client_id, pull_gen, change_id) \

@@ -1,6 +1,6 @@
-//! A client gave each statement its own stream, and did not know it. Its `PRAGMA foreign_keys = OFF`
-//! passed over a WebSocket and did nothing, so its next DELETE removed the child rows. Its BEGIN
-//! passed too, and the INSERT that it then rolled back was stored.
+//! A client may give each statement its own stream, and not know it. If its
+//! `PRAGMA foreign_keys = OFF` passed and did nothing, its next DELETE would remove the child rows.
+//! If its BEGIN passed too, an INSERT that it then rolls back would be stored.
 //!
 //! On each transport, such a statement must have its effect, or it or the next write must fail.
 
@@ -271,7 +271,8 @@ async fn any_other_lone_state_fails_or_the_next_write_does() -> Result<()> {
     Ok(())
 }
 
-/// The dump of an empty table has an OFF and writes no row. It held up the application's deletes.
+/// The dump of an empty table has an OFF and writes no row. It must not hold up the application's
+/// deletes.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_off_of_a_committed_transaction_is_used() -> Result<()> {
     let (_cluster, mut http) = database("empty-dump", FAMILY).await?;
@@ -283,7 +284,7 @@ async fn the_off_of_a_committed_transaction_is_used() -> Result<()> {
     Ok(())
 }
 
-/// A reader's transaction seemed to write, so a follower gave it an id. Its COMMIT then failed.
+/// A reader's transaction only seems to write. An id from the follower must not fail its COMMIT.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_commits_through_a_follower() -> Result<()> {
     let secure = Secure::start(Options::new(3)).await?;
@@ -297,7 +298,7 @@ async fn a_reader_commits_through_a_follower() -> Result<()> {
     Ok(())
 }
 
-/// These clients know their streams, and got right results before the rule.
+/// These clients know their streams, so the rule must not get in their way.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_client_that_knows_its_stream_is_not_held_up() -> Result<()> {
     let (cluster, mut http) = database("known", FAMILY).await?;

@@ -98,8 +98,8 @@ async fn a_write_before_a_failed_one_keeps_its_rowid() -> Result<()> {
     Ok(())
 }
 
-/// A script without BEGIN must give its rows ids in the order of commits. The shell's own BEGIN
-/// was concurrent under the setting, so a reader that followed the ids missed rows.
+/// A script without BEGIN must give its rows ids in the order of commits. If the shell's own BEGIN
+/// were concurrent under the setting, a reader that follows the ids would miss rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn writes_that_go_together_are_no_concurrent_transaction() -> Result<()> {
     let cluster = cluster_tests::Cluster::start(1).await?;
