@@ -1,6 +1,6 @@
 //! Runs each fuzz target of `fuzz/src/` on a stable toolchain, for a bounded number of random
-//! cases. `QUIRE_TEST_FUZZ_CASES` sets the number for a longer run. Each failing input that a
-//! fuzzer found has become a test, here or next to the fixed code.
+//! cases. `QUIRE_TEST_FUZZ_CASES` sets the number for a longer run. An input with which a fuzzer
+//! fails belongs in a test, here or next to the code.
 
 use std::sync::Arc;
 
@@ -122,7 +122,7 @@ fn sql() {
     run(fuzz::sql::one, 1500, 250, 256 << 20);
 }
 
-// Cases that the fuzzers found. The cases for the Raft log are in the log's tests.
+// Edge cases of the fuzz targets. The cases for the Raft log are in the log's tests.
 
 /// Returns a store of two pages, and the header and bytes of its next delta. That delta writes each
 /// page in `pages` whole, and sets the size of the database to `page_count` pages.

@@ -243,7 +243,7 @@ fn a_transaction_is_remembered_by_its_commit() {
     assert_eq!(replicas.one("SELECT count(*) FROM c"), "1");
 }
 
-/// A program forbids further writes before its COMMIT. That COMMIT failed, but only with an id.
+/// A program forbids further writes before its COMMIT. That COMMIT must succeed, also with an id.
 #[test]
 fn query_only_does_not_keep_a_transaction_from_being_remembered() {
     let (mut replicas, writer) = replicas();

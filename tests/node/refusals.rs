@@ -205,7 +205,7 @@ fn pragmas_act_every_time() {
     let own = replicas.writer();
     for _ in 0..3 {
         // The inner loop must not set an on/off PRAGMA. SQLite would then prepare all cached
-        // statements again, which would hide the bug.
+        // statements again, which would hide a PRAGMA that does nothing.
         for size in ["10", "-500", "10", "-500"] {
             run(&own, &format!("PRAGMA cache_size={size}"));
             assert!(own.notes().keeps_connection);

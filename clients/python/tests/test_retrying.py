@@ -282,7 +282,7 @@ class Patterns:
             self.assertEqual(len(LOSSES), runs, function)
 
     def test_a_transaction_within_one_of_another_database_is_refused(self):
-        """It committed at each run of the outer one, so a payment was made twice."""
+        """An inner transaction would commit at each run of the outer one, and so pay twice."""
         pay = self.retrying(lambda handle: self.add_and_read(handle, 1, 100))
         outer = self.connect(isolation_level=None)
         self.assertRaisesRegex(RuntimeError, "at each run", outer.concurrently, lambda _: pay())

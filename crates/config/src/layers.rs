@@ -459,8 +459,8 @@ mod tests {
         assert_eq!(pasted, "node.toml, line 1: remove the ``` of Markdown");
     }
 
-    /// A script takes the members from a file that was saved on Windows. The mark at its start
-    /// became a part of the first address, so the cluster waited for a node that cannot exist.
+    /// A script takes the members from a file that was saved on Windows. If the mark at its start
+    /// became a part of the first address, the cluster would wait for a node that cannot exist.
     #[test]
     fn a_list_of_members_may_come_from_a_file() {
         let listed = env(&[("QUIRE_CLUSTER", "\u{feff}127.0.0.1:8\r\n127.0.0.1:9 \r")]);
@@ -479,7 +479,8 @@ mod tests {
         assert!(warnings("[timeouts]\nstatement = \"5 Min\"\nimport = \"90d\"\n").is_empty());
     }
 
-    /// A user writes a path as in a shell. The node kept its data in a folder named `$HOME`.
+    /// A user writes a path as in a shell. The node must not keep its data in a folder named
+    /// `$HOME`.
     #[test]
     fn a_variable_in_a_path_is_refused_unless_a_folder_has_that_name() {
         for (path, part) in

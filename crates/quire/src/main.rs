@@ -7,13 +7,13 @@ use std::process::ExitCode;
 
 use tikv_jemallocator::Jemalloc;
 
-/// Replaces the system's allocator. That allocator did not return freed memory to the system: it
-/// kept over 100 MB after a thousand clients had disconnected.
+/// Replaces the system's allocator. That allocator does not return freed memory to the system: it
+/// keeps over 100 MB after a thousand clients have disconnected.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
 /// Options that the allocator reads at its start. By default it manages each page image as a region
-/// of its own. With many images in one region, transactions were 5 % faster.
+/// of its own. With many images in one region, transactions are 5 % faster.
 #[allow(unsafe_code, reason = "jemalloc looks for this name, and reads it as a C string")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
 static ALLOCATOR_OPTIONS: &[u8; 24] = b"slab_sizes:4096-5120:40\0";

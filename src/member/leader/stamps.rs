@@ -55,8 +55,8 @@ mod tests {
         (stamps, lead_max)
     }
 
-    /// An operator notes the time, and writes at once. A restore to that time included the write,
-    /// because it shared the earlier stamp of another entry.
+    /// An operator notes the time, and writes at once. A restore to that time would include the
+    /// write if it shared the earlier stamp of another entry.
     #[test]
     fn no_entry_is_later_than_its_stamp() {
         for step in [7, 130, 999, 1000, 4321, 9000, 10_500] {

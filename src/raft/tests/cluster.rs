@@ -398,7 +398,7 @@ async fn a_follower_behind_the_log_gets_a_snapshot() {
 async fn a_leader_without_followers_dials_them_now_and_then() {
     /// Limit of dials per second. Replication dials every 400 ms, and heartbeats every 100 ms. That
     /// makes fewer than 30 dials a second for two followers; the limit is twice that. Without a
-    /// pause there were thousands.
+    /// pause there would be thousands.
     const DIALS_MAX: u64 = 60;
     let mut cluster = Cluster::start().await;
     let leader = cluster.leader().await;

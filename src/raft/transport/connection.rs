@@ -703,9 +703,9 @@ mod tests {
         assert_eq!(admit(&joining, &voter), Ok(Channel::Requests), "the node votes by now");
     }
 
-    /// Regression test: the leader had an election timeout of several seconds, and so a long lease.
-    /// The other nodes had short leases and elected a new leader after half a second. The old
-    /// leader relied on its own lease and still answered reads.
+    /// A leader with an election timeout of several seconds has a long lease of its own. Nodes with
+    /// short leases may elect a new leader much sooner, so the old one must not rely on it for
+    /// reads.
     #[test]
     fn the_shortest_lease_of_the_voters_counts() {
         let identity = Identity::new(1, 77);
@@ -753,8 +753,8 @@ mod tests {
         assert!(theirs.reader.next().await.unwrap().is_none());
     }
 
-    /// Regression test: by default, TCP keepalive starts after two hours. Sockets to a machine
-    /// without power stayed open that long.
+    /// By default, TCP keepalive starts after two hours. Sockets to a machine without power would
+    /// stay open that long.
     #[tokio::test]
     async fn a_machine_that_vanishes_is_noticed() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -72,7 +72,7 @@ async fn a_long_select_does_not_stop_the_application() {
     }
     let error = select.await.unwrap().unwrap_err().to_string();
     assert!(error.contains("timeouts.statement"), "{error}");
-    // On an idle machine the loop runs about 400 times. With the bug it ran once.
+    // On an idle machine the loop runs about 400 times. On a blocked thread it would run once.
     assert!(steps > 20, "the application came to its turn {steps} times");
     node.stop().await;
 }

@@ -78,8 +78,8 @@ async fn at_most_eight_parts_of_one_mib_stand_before_another_write() {
     trio.stop_all().await;
 }
 
-/// Two changes of one database race, as the end of an import does with its cancellation. The loser
-/// stood in the log, where an archive took it for the end of a database that lived on.
+/// Two changes of one database race, as the end of an import does with its cancellation. In the
+/// log, an archive would take the loser for the end of a database that lives on.
 #[tokio::test(start_paused = true)]
 async fn a_change_that_has_lost_a_race_stays_out_of_the_log() {
     let trio = Trio::start().await;

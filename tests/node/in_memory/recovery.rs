@@ -7,8 +7,8 @@ use quire_base::SplitMix;
 
 use crate::trio::Trio;
 
-/// The old member's flags name no other member. It began to run, and stopped only when it met the
-/// recovered node. With another old member it could have taken writes until then.
+/// The old member's flags name no other member. If it ran until it met the recovered node, it could
+/// take writes with another old member.
 #[tokio::test(start_paused = true)]
 async fn an_old_member_asks_its_stored_members_before_it_runs() {
     let mut trio = Trio::start().await;

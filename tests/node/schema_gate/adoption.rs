@@ -148,7 +148,7 @@ async fn the_deadline_does_not_end_a_migration() {
     assert_eq!(started, Ok(1));
 }
 
-/// A user applied an update by hand and raised the baseline. The gate ran the update again.
+/// A user applies an update by hand and raises the baseline.
 #[tokio::test]
 async fn an_update_under_a_raised_baseline_never_runs() {
     let updates = ["CREATE TABLE t AS SELECT 250 AS x", "UPDATE t SET x = x * 100"];

@@ -83,8 +83,8 @@ async fn each_form_of_a_rebuild_keeps_the_child_rows() {
     trio.stop_all().await;
 }
 
-/// An update seemed to save the child rows, so its rebuild fired the cascade. But it did not put
-/// them back, or the cascade reached a third table.
+/// An update seems to save the child rows, so its rebuild would fire the cascade. But it does not
+/// put them back, or the cascade reaches a third table.
 #[tokio::test(start_paused = true)]
 async fn a_rebuild_that_would_lose_rows_is_refused() {
     let saves = format!("CREATE TABLE saved AS SELECT * FROM child; {REBUILD}");

@@ -12,7 +12,7 @@ const STOCK: &str = "-- +goose Up\nCREATE TABLE stock(n);\n-- +goose Down\nDROP 
 const FILL: &str = "INSERT INTO stock VALUES (1)";
 const ROWS: &str = "SELECT n FROM stock";
 
-/// The gate ran the whole file, so the table was gone when it logged that the update is applied.
+/// If the gate ran the whole file, the down section would drop the new table.
 #[tokio::test]
 async fn no_way_in_runs_a_down_section() {
     let embedded = local();
@@ -121,7 +121,7 @@ async fn a_waiting_node_holds_back_earlier_releases() {
     assert!(select(&*database, triggers).await.is_empty(), "any release may apply this update");
 }
 
-/// A database of golang-migrate got a gate without a baseline, and its updates ran again.
+/// A database of golang-migrate gets a gate without a baseline. Its updates must not run again.
 #[tokio::test]
 async fn the_first_start_names_the_baseline_of_another_tool() {
     let module = app(&["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"]);
@@ -139,7 +139,7 @@ async fn the_first_start_names_the_baseline_of_another_tool() {
     }
 }
 
-/// Any baseline switched the comparison off. With too low a baseline, 250 became 25000.
+/// A baseline does not switch the comparison off. With too low a baseline, 250 would become 25000.
 #[tokio::test]
 async fn a_baseline_must_fit_the_history_of_another_tool() {
     let updates = ["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"];
@@ -170,7 +170,7 @@ async fn a_baseline_must_fit_the_history_of_another_tool() {
     assert_eq!(select(&*database, ROWS).await, ["250"]);
 }
 
-/// The files 000 and 001 became the updates 1 and 2. The gate advised the baseline 1.
+/// The files 000 and 001 are the updates 1 and 2, so the baseline 1 would be wrong advice.
 #[tokio::test]
 async fn a_history_that_counts_from_zero_implies_no_baseline() {
     let module = app(&["CREATE TABLE IF NOT EXISTS stock(n)", "UPDATE stock SET n = n * 100"]);
@@ -184,7 +184,8 @@ async fn a_history_that_counts_from_zero_implies_no_baseline() {
     assert_eq!(select(&*database, ROWS).await, ["250"]);
 }
 
-/// A tool had only created its table. The gate took that for the application's, and ran nothing.
+/// A tool has only created its table. The gate must not take that for the application's, and skip
+/// the updates.
 #[tokio::test]
 async fn an_empty_history_takes_no_baseline() {
     let database = local();
@@ -193,7 +194,7 @@ async fn an_empty_history_takes_no_baseline() {
     assert_eq!(select(&*database, ROWS).await, ["1"]);
 }
 
-/// The gate ran down files that `quire migrate` refuses.
+/// The gate refuses the same down files as `quire migrate`.
 #[tokio::test]
 async fn a_down_file_is_refused_unless_it_is_applied() {
     for (first, second) in
@@ -211,7 +212,7 @@ async fn a_down_file_is_refused_unless_it_is_applied() {
     }
 }
 
-/// The gate stored goose's placeholder as text, and NULL for a parameter.
+/// The gate would otherwise store goose's placeholder as text, and NULL for a parameter.
 #[tokio::test]
 async fn an_update_without_its_values_is_refused() {
     let error = ensure(node(&local(), 1, app(&[STOCK, "INSERT INTO stock VALUES (:n)"]))).await;
@@ -228,7 +229,7 @@ async fn an_update_without_its_values_is_refused() {
     assert_eq!(select(&*database, ROWS).await, ["${N}"]);
 }
 
-/// The second update also saw the rows of the first, but only if both ran at one start.
+/// The second update must not see the rows of the first, even if both run at one start.
 #[tokio::test]
 async fn a_temporary_table_ends_with_its_update() {
     let adds = "CREATE TEMP TABLE IF NOT EXISTS ids(id); INSERT INTO ids VALUES (1);

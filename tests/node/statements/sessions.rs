@@ -99,7 +99,7 @@ async fn a_request_of_many_statements_takes_time_in_proportion() {
     let script = format!("CREATE TABLE t(a); BEGIN; {} COMMIT", insert.repeat(20_000));
     let before = processor_time();
     exec(&mut session, &script).await.unwrap();
-    // All nodes run on this thread, usually for 2 s. With the bug, SQLite would copy 200 GB.
+    // All nodes run on this thread, usually for 2 s. Such copies would add up to 200 GB.
     assert!((processor_time() - before).as_secs() < 20);
     assert_eq!(ask(&mut session, "SELECT count(*) FROM t").await.unwrap(), "20000");
     trio.stop_all().await;

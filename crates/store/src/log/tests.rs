@@ -235,8 +235,7 @@ fn purged_segments_are_removed() {
     assert!(disk.list("log").unwrap().len() <= 3, "reopening does not pile up segments");
 }
 
-/// Earlier, each start left a segment at its full size with little content. After some dozens of
-/// starts the disk was full, and the cluster refused every write.
+/// If each start left a segment at its full size, some dozens of starts would fill the disk.
 #[test]
 fn restarts_do_not_fill_the_disk() {
     let disk = FakeDisk::new();

@@ -307,7 +307,7 @@ fn a_full_disk_is_named() {
     assert_eq!(super::all(&open(&disk)), entries(1, 0..next));
 }
 
-/// Earlier, each start needed space for another segment. The third start on a full disk failed.
+/// A start must not need space for another segment.
 #[test]
 fn a_log_opens_again_and_again_on_a_full_disk() {
     let disk = FakeDisk::new();

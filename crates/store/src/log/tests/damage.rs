@@ -231,8 +231,7 @@ fn a_missing_segment_is_damage() {
     }
 }
 
-/// Earlier, damage in entries that the checkpoint already contained kept a single node from
-/// starting. In a cluster of three, the nodes waited for one another.
+/// Damage in entries that the checkpoint already contains must not keep a node from starting.
 #[test]
 fn what_the_checkpoint_covers_may_be_damaged() {
     let (whole, model) = ten_groups();
@@ -267,8 +266,8 @@ fn what_the_checkpoint_covers_may_be_damaged() {
     }
 }
 
-/// Earlier, a log opened as if complete when its newest segment was shortened or missing. The node
-/// voted, and a cluster lost 40 acknowledged rows.
+/// A log whose newest segment is shortened or missing must not open as if complete. Its node would
+/// vote, and the cluster could lose acknowledged rows.
 #[test]
 fn a_log_without_its_end_is_refused() {
     let (disk, _) = ten_groups();
@@ -318,8 +317,8 @@ fn a_log_of_a_later_format_is_refused() {
 }
 
 /// Tests records that the log never writes, but that have correct checksums and a correct hash
-/// chain. A fuzzer found two bugs with such records. The index `u64::MAX` caused an overflow that
-/// stopped the process at each start. After a truncation beyond the end, entries got wrong indices.
+/// chain. The index `u64::MAX` must not cause an overflow, which would stop the process at each
+/// start. After a truncation beyond the end, entries would get wrong indices.
 #[test]
 fn records_that_no_log_writes_are_not_taken() {
     let entry = |index| Record::Entry { id: id(1, index), kind: EntryKind::Blank, payload: &[] };

@@ -223,8 +223,7 @@ fn a_copied_group_is_copied_again() {
     assert!(matches!(examine(&disk, segment, offset).unwrap(), Examined::Unprovable));
 }
 
-/// Earlier, a node with a missing segment reported only "no such file or directory". The repair had
-/// tried to read the missing file.
+/// The repair must not try to read the missing file, and report only "no such file or directory".
 #[test]
 fn a_segment_that_is_gone_is_refused_as_damage() {
     let (disk, _) = eventful();
