@@ -70,7 +70,7 @@ use work::Work;
 pub(crate) use work::shape_of;
 
 /// Start of the reason for the rollback of a transaction that has blocked others for too long.
-pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
+pub const WAITED_TOO_LONG: &str = quire_base::phrases::WAITED_TOO_LONG;
 
 /// Answer to a query, with the sink that holds its rows.
 pub enum Answer<S> {

@@ -30,6 +30,7 @@ use super::contact::{is_lapse, silence_max};
 use super::core::Core;
 use super::joint::JointChange;
 use super::types::{Peer, TypeConfig, leading_term};
+use quire_base::phrases;
 use quire_base::planted::{Bug, planted};
 use quire_base::{Fate, MemberInfo, NodeId, Role, address, limits};
 
@@ -79,7 +80,7 @@ pub enum ChangeFailure {
     /// The change would leave no voter.
     #[error("node {0} is the only voter: make another one a voter first")]
     LastVoter(NodeId),
-    #[error("leadership transfer failed")]
+    #[error("{}", phrases::TRANSFER_FAILED)]
     TransferFailed,
     #[error("node {0} has not caught up and keeps its role: {1}")]
     NotCaughtUp(NodeId, &'static str),

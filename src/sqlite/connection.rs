@@ -22,6 +22,7 @@ use rusqlite::limits::Limit;
 use rusqlite::{TransactionState, ffi};
 
 use quire_base::memory::Account;
+use quire_base::phrases::NOT_AUTHORIZED;
 use quire_base::sql::{self, Verb};
 use quire_base::threads::note_blocking;
 use quire_base::{Permission, limits};
@@ -668,7 +669,7 @@ impl Connection {
             // SQLite reports a refused function with a different code and text than a refused
             // action. The client gets the same code for both.
             error.code = ffi::SQLITE_AUTH;
-            error.message = format!("not authorized: {what}");
+            error.message = format!("{NOT_AUTHORIZED}{what}");
         }
         error
     }

@@ -16,7 +16,7 @@ use super::place::PlaceError;
 use crate::listing::Found;
 
 /// Start of the error of a retention. The new backup is good in spite of this error.
-pub const NOT_REMOVED: &str = "old backups cannot be removed";
+pub const NOT_REMOVED: &str = quire_base::phrases::NOT_REMOVED;
 
 /// Reading all kept backups would cost too much. One is read for each that is to be removed, the
 /// newest first. More are read up to this number, if the database has at most this size.

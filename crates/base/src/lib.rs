@@ -25,6 +25,8 @@ pub mod limits;
 #[cfg(feature = "node")]
 pub mod memory;
 mod permission;
+#[doc(hidden)]
+pub mod phrases;
 pub mod planted;
 pub mod quorum;
 mod sets;

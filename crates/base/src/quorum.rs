@@ -5,6 +5,8 @@
 
 use std::time::Duration;
 
+use crate::phrases::NO_LEADER;
+
 /// While a majority answers, this time without a leader needs no warning. An election between
 /// distant members or on slow disks takes several seconds.
 #[doc(hidden)]
@@ -42,7 +44,7 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
     let whats = if known { "members" } else { "addresses" };
     let (count, of) = (answering.len(), members.len());
     let mut text = format!(
-        "no leader: {count} of {of} {} {}",
+        "{NO_LEADER}: {count} of {of} {} {}",
         plural(of, what, whats),
         plural(count, "answers", "answer")
     );

@@ -18,6 +18,7 @@ use crate::wire::{
     ScheduleStatus,
 };
 use quire_base::limits::IMPORT_PIECE_BYTES;
+use quire_base::phrases;
 
 /// Slowest expected check of an import. [`Import::finish`] extends its time limit accordingly.
 const CHECKED_BYTES_PER_SECOND_MIN: u64 = 256 << 10;
@@ -160,7 +161,7 @@ impl Import {
             Err(DriverError::Sqlite { message, .. }) if self.target.check => {
                 self.finish_as(ImportTarget { check: false, ..self.target.clone() }, digest)
                     .await?;
-                Ok(Some(message.trim_end_matches(", or use --no-check").to_owned()))
+                Ok(Some(message.trim_end_matches(phrases::ADVICE_NO_CHECK).to_owned()))
             }
             finished => finished.map(|()| None),
         }

@@ -12,10 +12,8 @@ use std::time::Duration;
 
 use crate::wire::code;
 use quire_base::Fate;
+use quire_base::phrases;
 use quire_base::quorum::Reachability;
-
-/// The node adds this to the error of a constraint that only another transaction's commit has broken.
-const CONFLICT_REMARK: &str = "the transaction was rolled back because another transaction";
 
 /// Result of asking one address, in a search for the leader or in a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -227,7 +225,7 @@ impl DriverError {
     /// transaction may succeed. That is SQLITE_BUSY, or a constraint that held until the COMMIT of
     /// a concurrent transaction.
     pub fn is_conflict(&self) -> bool {
-        self.is_busy() || (self.is_constraint() && self.to_string().contains(CONFLICT_REMARK))
+        self.is_busy() || (self.is_constraint() && self.to_string().contains(phrases::CONFLICT))
     }
 
     /// Returns true when a row with this primary key or unique value exists already.
@@ -239,8 +237,8 @@ impl DriverError {
     /// Returns the index of the statement that made a batch fail. The first statement has index 0.
     pub fn batch_statement(&self) -> Option<usize> {
         let DriverError::Sqlite { message, .. } = self else { return None };
-        let (number, _) = message.strip_prefix("statement ")?.split_once(" of the batch: ")?;
-        number.parse::<usize>().ok()?.checked_sub(1)
+        let (number, _) = phrases::split_batch(message)?;
+        number.checked_sub(1)
     }
 
     /// Returns true when it is unknown if the statement was executed.

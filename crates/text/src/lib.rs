@@ -89,6 +89,10 @@ fn detect(start: &[u8]) -> io::Result<Option<&'static Encoding>> {
     })
 }
 
+/// Ends the error for bytes that are no text. A caller that offers encodings adds its own advice.
+#[doc(hidden)]
+pub const ADVICE_UTF8: &str = "save the text as UTF-8";
+
 fn invalid(message: String) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message)
 }
@@ -141,7 +145,7 @@ impl<R: Read> Reader<R> {
         self.line.pass(self.text.as_bytes());
         if result != DecoderResult::InputEmpty {
             let (line, name) = (self.line.number(), encoding.name());
-            return Err(invalid(format!("line {line} is not {name}: save the text as UTF-8")));
+            return Err(invalid(format!("line {line} is not {name}: {ADVICE_UTF8}")));
         }
         Ok(())
     }

@@ -20,6 +20,7 @@ use super::target::Target;
 use crate::node::hosted::HostDir;
 use crate::raft::connection::NodeDial;
 use crate::server::Listener;
+use quire_base::phrases;
 use quire_base::{DatabaseName, MemberInfo, address, limits};
 use quire_cli::process::{CommandError, block_on, note, say, unless_interrupted};
 use quire_client::wire::ImportTarget;
@@ -205,10 +206,10 @@ async fn send(client: &Client, database: &Arriving, check: bool) -> Result<()> {
 
 /// Replaces the node's advice, which is for someone who has an SQLite file at hand.
 fn explain(name: &str, error: &anyhow::Error, check: bool) -> anyhow::Error {
-    let said = format!("{error:#}").replace(", or use --no-check", "");
-    let why = said.replace(": repair it with `.recover` of sqlite3", "");
+    let said = format!("{error:#}").replace(phrases::ADVICE_NO_CHECK, "");
+    let why = said.replace(phrases::ADVICE_RECOVER, "");
     // The node refuses its reserved names even without the checks.
-    let may_skip_check = check && !why.contains("are reserved");
+    let may_skip_check = check && !why.contains(phrases::NAMES_RESERVED);
     anyhow!("the database {name}: {why}. {}", ways_on(name, may_skip_check))
 }
 

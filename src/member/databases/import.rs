@@ -20,6 +20,7 @@ use crate::member::Failure;
 use crate::raft::Outcome;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
+use quire_base::phrases::NAME_TAKEN;
 use quire_base::{DatabaseId, DatabaseName, Permission, limits};
 use quire_store::pages::{Change, Freeze, PageNo, PagesError, Resolution, Store, is_page_size};
 
@@ -223,8 +224,7 @@ impl Databases {
             None => self.check_database_count().map(|()| None),
             Some(store) if target.replace => Ok(Some(store.id())),
             Some(_) => Err(Failure::Refused(format!(
-                "the database {} exists: choose another name, or use --replace to give up all its \
-                 present tables",
+                "the database {} {NAME_TAKEN}, or use --replace to give up all its present tables",
                 target.name
             ))),
         }

@@ -26,6 +26,7 @@ use crate::raft::calls::CallError;
 use crate::raft::connection::ConnectError;
 use crate::raft::messages::Inquiry;
 use crate::raft::trust::Certainty;
+use quire_base::phrases::NO_LEADER;
 use quire_base::quorum::Reachability;
 use quire_base::{Freshness, MemberInfo, NodeId, Role, limits, quorum};
 
@@ -473,12 +474,13 @@ impl Diagnosis {
 
     fn why(&self, view: &CoreView) -> String {
         if self.stalls.is_dispensable() {
-            return "no leader is known here: this node cannot follow one while its disk is stalled"
-                .to_owned();
+            return format!(
+                "{NO_LEADER} is known here: this node cannot follow one while its disk is stalled"
+            );
         }
         let voters = self.voices(view);
         if voters.is_empty() {
-            return "no leader: this node belongs to no cluster yet".to_owned();
+            return format!("{NO_LEADER}: this node belongs to no cluster yet");
         }
         quorum::no_leader(&voters, true)
     }

@@ -4,6 +4,7 @@
 use rusqlite::ffi;
 
 use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError, pragma};
+use quire_base::phrases;
 use quire_base::sql;
 
 use super::super::Failure;
@@ -41,7 +42,7 @@ impl Session {
                 Ok(_) => "it begins or ends a transaction",
                 Err(_) => "it is not one statement",
             };
-            let text = format!("statement {number} of the batch: {wrong}");
+            let text = phrases::in_batch(number, wrong);
             return Err(SqlError::new(ffi::SQLITE_ERROR, &text).into());
         }
         match statements.first() {

@@ -10,6 +10,7 @@ use rusqlite::ffi;
 
 use crate::sqlite::SqlError;
 use quire_base::Fate;
+use quire_base::phrases::ADVICE_ROLLBACK;
 use quire_base::sql::{self, Control, Verb};
 
 use super::super::Failure;
@@ -199,7 +200,7 @@ pub(crate) fn ended_because(why: &str) -> String {
 }
 
 fn needs_rollback(message: &str) -> Failure {
-    Failure::TransactionEnded(format!("{message}: send ROLLBACK first"))
+    Failure::TransactionEnded(format!("{message}{ADVICE_ROLLBACK}"))
 }
 
 /// Returns true if this error may have ended the transaction. For these codes SQLite may or may not

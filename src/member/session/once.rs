@@ -133,6 +133,7 @@ impl Session {
             Some(Stored::Transaction { last_insert_rowid, changes, outcome }) => {
                 Err(Failure::AlreadyExecuted { last_insert_rowid, changes, outcome })
             }
+            // Begins with `phrases::ID_USED_BY_STATEMENT`.
             Some(_) => Err(Failure::Once(
                 "this request id was used for a statement, not for a transaction; nothing was run",
             )),

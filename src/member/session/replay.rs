@@ -47,6 +47,7 @@ use super::contention::{Fallback, Mode};
 use super::pending::PendingVersions;
 use super::work::Work;
 
+// Both reasons complete `phrases::CONFLICT`, so they begin with "another transaction".
 const CONFLICTED: &str = "another transaction has changed what it had read";
 
 const CAME_FIRST: &str = "another transaction has committed first";

@@ -15,10 +15,7 @@ use tokio::time::Instant;
 use super::listening::Listening;
 use crate::raft::codec::frames::{Cause, Hello, Rejection, Standing};
 use quire_base::NodeId;
-
-/// Start of the refusal for a member of an ended cluster. The new cluster's address follows. Other
-/// builds recognise the text, so it must not change.
-const ENDED: &str = "wrong cluster: yours has ended, and goes on at ";
+use quire_base::phrases::CLUSTER_ENDED;
 
 /// Time after its last call for which another cluster counts as running.
 const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
@@ -46,7 +43,7 @@ impl OtherClusters {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)
         {
-            let reason = format!("{ENDED}{address}");
+            let reason = format!("{CLUSTER_ENDED}{address}");
             return Err(Rejection { cause: Cause::WrongCluster, reason });
         }
         self.was_called.store(true, Ordering::Release);
@@ -81,7 +78,7 @@ impl OtherClusters {
 
     /// Notes the reason with which a node of another cluster has refused this node.
     pub(super) fn note_refusal(&self, reason: &str) {
-        if let Some(address) = reason.strip_prefix(ENDED) {
+        if let Some(address) = reason.strip_prefix(CLUSTER_ENDED) {
             self.successor.get_or_init(|| address.escape_debug().to_string());
             self.has_ended.notify_one();
         }

@@ -19,7 +19,7 @@ use crate::sqlite::Retention;
 use crate::sqlite::connection::Described;
 use crate::sqlite::connection::foreign_keys::Actions;
 use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
-use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, sql};
+use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, phrases, sql};
 
 use super::admission::{Client, ClientError};
 use super::listing::without_request_ids;
@@ -291,9 +291,8 @@ impl ClientSession {
         let script = text_of_batch(&statements);
         let answer = self.session.batch(statements, cancel, sink).await;
         self.count_call(&script, began, answer.as_ref().map(|_| 0));
-        // An error begins like "statement 2 of the batch".
-        let number = |failure: &Failure| failure.to_string().split(' ').nth(1)?.parse().ok();
-        let failed: usize = answer.as_ref().err().and_then(number).unwrap_or(1);
+        let number = |failure: &Failure| Some(phrases::split_batch(&failure.to_string())?.0);
+        let failed = answer.as_ref().err().and_then(number).unwrap_or(1);
         self.after_statement(sql_at(failed.saturating_sub(1)).unwrap_or_default(), answer)
     }
 
@@ -386,7 +385,7 @@ impl ClientSession {
             let who = rules.name_of(caller).unwrap_or("anonymous");
             let tokens = sql::without_literals(shortened(sql::skip_blank(sql)));
             let statement = &*String::from_utf8_lossy(tokens.trim_ascii_end());
-            let refused = shortened(error.message.trim_start_matches("not authorized: "));
+            let refused = shortened(error.message.trim_start_matches(phrases::NOT_AUTHORIZED));
             tracing::warn!(database = %self.name(), refused, who, from = %caller.from, statement,
                 "a statement was refused: not authorized");
         }

@@ -19,6 +19,7 @@ use crate::member::events::values;
 use crate::member::session::Answer;
 use crate::server::client::{ClientError, Once, SessionOptions};
 use crate::sqlite::BatchStatement;
+use quire_base::phrases;
 use quire_base::{DatabaseName, ReadLevel};
 use quire_client::wire::code;
 
@@ -77,9 +78,8 @@ impl State {
         };
         let is_reused = has_key && code == ffi::SQLITE_MISUSE;
         let problem = if is_reused { once::reused() } else { Problem::from(error) };
-        // An error begins like "statement 2 of the batch".
-        let number = problem.message.strip_prefix("statement ").and_then(|it| it.split_once(' '));
-        let index = number.and_then(|(number, _)| number.parse::<usize>().ok()?.checked_sub(1));
+        let index =
+            phrases::split_batch(&problem.message).and_then(|(number, _)| number.checked_sub(1));
         let error = match (code, index, problem.status.as_u16()) {
             (UNMET, Some(statement), _) => DbError::Unmet { statement },
             (ffi::SQLITE_CONSTRAINT_PRIMARYKEY | ffi::SQLITE_CONSTRAINT_UNIQUE, Some(at), _) => {

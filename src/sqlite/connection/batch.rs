@@ -3,6 +3,7 @@
 //! *Invariant*: after an error, all changes of the batch are undone. The error message gives the
 //! number of the statement that failed, unless the batch was interrupted.
 
+use quire_base::phrases;
 use quire_client::wire::code;
 use rusqlite::ffi;
 
@@ -115,7 +116,7 @@ impl Connection {
             if let Some(number) = running
                 && error.primary() != ffi::SQLITE_INTERRUPT
             {
-                error.message = format!("statement {number} of the batch: {}", error.message);
+                error.message = phrases::in_batch(number, &error.message);
             }
             error
         })

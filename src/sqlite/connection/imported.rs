@@ -9,6 +9,7 @@ use super::super::guard::{defines_reserved, is_reserved};
 use super::changes::CHANGES_TABLES;
 use super::once::{COLUMNS, ID_TABLES};
 use super::{Cancel, Columns, Connection, RowSink, SqlError, Surplus, Value, ValueRef};
+use quire_base::phrases::{ADVICE_NO_CHECK, ADVICE_RECOVER, NAMES_RESERVED};
 use quire_base::sql::lexer::quoted;
 
 /// Most problems that one refusal names.
@@ -71,7 +72,7 @@ impl Connection {
             let (rowid, definition) = self.next_definition(from, cancel).map_err(broken)?;
             from = rowid.checked_add(1);
             let problem = if definition.misuses_reserved() {
-                Some("names that begin with _quire_ are reserved".to_owned())
+                Some(NAMES_RESERVED.to_owned())
             } else if all {
                 self.unsupported_by(&definition, cancel)?
             } else {
@@ -217,7 +218,7 @@ fn explain(problem: &str) -> SqlError {
     } else {
         return broken(SqlError::new(ffi::SQLITE_CORRUPT, problem));
     };
-    SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {remedy}, or use --no-check", shown(problem)))
+    SqlError::new(ffi::SQLITE_ERROR, &format!("{}: {remedy}{ADVICE_NO_CHECK}", shown(problem)))
 }
 
 /// Says that the file is at fault, if SQLite found it corrupt.
@@ -226,9 +227,7 @@ fn broken(error: SqlError) -> SqlError {
     if error.cause.is_some() || !codes.contains(&error.primary()) {
         return error;
     }
-    let why = format!(
-        "the file is damaged ({}): repair it with `.recover` of sqlite3, or use --no-check",
-        shown(&error.message)
-    );
+    let why =
+        format!("the file is damaged ({}){ADVICE_RECOVER}{ADVICE_NO_CHECK}", shown(&error.message));
     SqlError::new(ffi::SQLITE_ERROR, &why)
 }

@@ -18,6 +18,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::output::table::{Mode, Output};
 use quire_base::{DatabaseName, DatabaseSet, Permission};
 use quire_client::Value;
+use quire_client::wire::code;
 use quire_config::duration::in_words;
 
 use crate::api::Api;
@@ -204,7 +205,7 @@ fn explain_refused_set(error: anyhow::Error, roles: &[(String, Permission)]) -> 
     let is_valid = |on: &str| {
         DatabaseName::is_valid(on) || DatabaseSet::parse(on).is_ok_and(|set| set.is_some())
     };
-    let is_called_invalid = error.to_string().starts_with("invalid database name");
+    let is_called_invalid = error.to_string().starts_with(code::INVALID_NAME);
     if is_called_invalid && roles.iter().all(|(on, _)| is_valid(on)) {
         return anyhow::anyhow!(OLD_LEADER);
     }

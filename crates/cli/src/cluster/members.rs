@@ -17,6 +17,7 @@ use hyper::Method;
 use serde::{Deserialize as _, Serialize};
 
 use crate::output::table::with_header;
+use quire_base::phrases::{NO_LEADER, TRANSFER_FAILED};
 use quire_client::wire::code;
 use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options, Role};
@@ -33,12 +34,6 @@ const LEADER_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Pause between two attempts of a membership change, or two polls of the member list.
 const PAUSE: Duration = Duration::from_millis(200);
-
-/// Start of the status of a member that hears no leader or, as the leader, no quorum.
-const NO_LEADER: &str = "no leader";
-
-/// The leader's answer if a handover was begun, and did not succeed.
-const TRANSFER_FAILED: &str = "leadership transfer failed";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ClusterCommand {

@@ -15,6 +15,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
 use tokio::time::{Instant, sleep};
 
+use quire_base::phrases;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, SchemaStatus};
 use quire_events::db::{self, Cluster, Database, DbError, PoolOptions, ReadLevel, Statement};
@@ -30,7 +31,7 @@ use lists::{lines, read_file, write_file};
 
 /// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
 const DAMAGED: [&str; 4] =
-    ["is damaged", "image is malformed", "malformed database schema", "is not a database"];
+    [phrases::DAMAGED, "image is malformed", "malformed database schema", "is not a database"];
 
 /// Time limit for the read that only decides about a warning, and the same after a signal.
 const PROBE_MAX: Duration = Duration::from_secs(10);

@@ -13,9 +13,7 @@ use crate::DriverError;
 use crate::transport::leader::Backoff;
 use crate::transport::pool::Lent;
 use crate::wire::{Params, Response};
-
-/// Start of the server's answer to a BEGIN, if a statement or a batch has stored its id.
-const USED_BY_STATEMENT: &str = "this request id was used for a statement";
+use quire_base::phrases;
 
 impl Inner {
     /// Returns the final result of a write, after its last attempt has failed with `error`.
@@ -45,7 +43,7 @@ impl Inner {
                 Ok(CallAnswer::Rows(_)) => return Err(unknown("the server answered with rows")),
                 // An attempt was executed. A repeat gets its stored answer.
                 Err(DriverError::Sqlite { message, .. })
-                    if message.starts_with(USED_BY_STATEMENT) =>
+                    if message.starts_with(phrases::ID_USED_BY_STATEMENT) =>
                 {
                     return match self.repeat(call, op, collect).await {
                         // With OR FAIL, the stored answer is a broken constraint.

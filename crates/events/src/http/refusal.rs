@@ -4,6 +4,7 @@ use super::lost::{Lost, Resume};
 use crate::db::DbError;
 use crate::feed::{Kind, Position};
 use crate::log;
+use quire_base::phrases;
 
 pub(super) const NO_LOG: &str = "NO_LOG";
 const REWOUND: &str = "REWOUND";
@@ -79,15 +80,12 @@ impl Refusal {
     /// Takes the node's message about [`Refusal::cause`]. Returns it with the number that the
     /// failed statement has in the request. The client does not know the other statements.
     pub fn renumber(&self, message: &str) -> String {
-        let parts = message.strip_prefix("statement ");
-        let Some((number, why)) = parts.and_then(|it| it.split_once(" of the batch: ")) else {
-            return message.to_owned();
-        };
-        match number.parse::<usize>() {
-            Ok(number) if (1..number).contains(&self.own_statements) => {
+        match phrases::split_batch(message) {
+            Some((number, why)) if (1..number).contains(&self.own_statements) => {
                 format!("statement {}: {why}", number - self.own_statements)
             }
-            _ => why.to_owned(),
+            Some((_, why)) => why.to_owned(),
+            None => message.to_owned(),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quire_base::Fate;
+use quire_base::{Fate, phrases};
 use quire_disk::OpenError;
 
 #[derive(Debug, thiserror::Error)]
@@ -10,7 +10,7 @@ pub enum PagesError {
     #[error("the disk failed: {0}")]
     Io(#[from] io::Error),
     /// Bytes do not match their hash, digest or format.
-    #[error("database {database} is damaged on this member: {what}")]
+    #[error("database {database} {} on this member: {what}", phrases::DAMAGED)]
     Damaged {
         database: String,
         /// Description of the damage.

@@ -26,8 +26,10 @@ use crate::server::http::problem::{Answer, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_base::memory::Held;
+use quire_base::phrases;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
+use quire_client::wire::code;
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 /// Memory that one upload or download is assumed to need.
@@ -212,11 +214,12 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
     let mut answer = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.
-        Err(problem) if problem.message.contains("?replace") => return Err(taken()),
+        Err(problem) if problem.message.contains(phrases::NAME_TAKEN) => return Err(taken()),
         Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
             return Err(refused(format!("{from} was dropped or replaced during the copy")));
         }
-        Err(problem) if problem.message.contains("invalid database name") => {
+        // An older leader does not know the mark of a copy in the name.
+        Err(problem) if problem.message.contains(code::INVALID_NAME) => {
             return Err(refused(
                 "the leader runs a version before 0.16: upgrade all members first",
             ));

@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use tokio::sync::mpsc;
 
 use crate::process::progress_bar;
+use quire_base::phrases;
 use quire_base::sql::lexer::quoted;
 use quire_client::Value;
 use quire_text::{Encoding, Reader};
@@ -284,11 +285,11 @@ pub(super) fn refusal(name: &str, error: &anyhow::Error) -> anyhow::Error {
 /// Adds the way on to an error of the node, of SQLite or of the decoder, which know no options.
 pub(super) fn advice(error: &anyhow::Error) -> String {
     let error = format!("{error:#}");
-    let error = error.trim_end_matches(": send ROLLBACK first");
+    let error = error.trim_end_matches(phrases::ADVICE_ROLLBACK);
     let has = |words: &[&str]| words.iter().any(|words| error.contains(words));
-    let advice = if error.ends_with("text as UTF-8") {
+    let advice = if error.ends_with(quire_text::ADVICE_UTF8) {
         ", or use --encoding windows-1252 or the like"
-    } else if has(&["other sessions waited too long"]) {
+    } else if has(&[phrases::WAITED_TOO_LONG]) {
         ": commit in parts with --commit-every ROWS, or raise the setting timeouts.transaction"
     } else if has(&["cannot store TEXT value", "cannot store REAL value", "datatype mismatch"]) {
         ": --dry-run shows such values, with the options that read them, such as --null or \

@@ -1,0 +1,59 @@
+//! The words in Quire's messages that a program reads. The binary protocol has only a code and a
+//! text for an error, so clients, commands and other members tell some errors by these words. The
+//! texts that belong to one code stand beside it, in `quire_client::wire::code`.
+//!
+//! *Invariant*: released programs search for these words, so they never change. The wording of any
+//! other message may. Whoever writes or reads one of them takes it from here.
+
+/// Begins the status of a member that hears no leader or, as the leader, no quorum.
+pub const NO_LEADER: &str = "no leader";
+
+/// The leader's answer if a handover was begun, and did not succeed.
+pub const TRANSFER_FAILED: &str = "leadership transfer failed";
+
+/// Begins the refusal of a node whose cluster has replaced the caller's. Its address follows.
+pub const CLUSTER_ENDED: &str = "wrong cluster: yours has ended, and goes on at ";
+
+/// Part of the error of a concurrent transaction that a new run may get past.
+pub const CONFLICT: &str = "the transaction was rolled back because another transaction";
+
+/// The refusal of a transaction whose request id a statement has used.
+pub const ID_USED_BY_STATEMENT: &str = "this request id was used for a statement";
+
+/// Part of the reason for the end of a transaction that has held the write slot for too long.
+pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
+
+/// Ends the error of a statement after its transaction has ended.
+pub const ADVICE_ROLLBACK: &str = ": send ROLLBACK first";
+
+/// Begins the error for a missing role, or for SQL that no client may run.
+pub const NOT_AUTHORIZED: &str = "not authorized: ";
+
+/// Part of the error for a database that a member cannot read.
+pub const DAMAGED: &str = "is damaged";
+
+/// Part of the refusal of an import that would replace a database.
+pub const NAME_TAKEN: &str = "exists: choose another name";
+
+/// Part of the refusal of an import that no option gets past.
+pub const NAMES_RESERVED: &str = "names that begin with _quire_ are reserved";
+
+/// Advice in the refusal of an import of a damaged file.
+pub const ADVICE_RECOVER: &str = ": repair it with `.recover` of sqlite3";
+
+/// Ends the refusal of an import that has failed its check.
+pub const ADVICE_NO_CHECK: &str = ", or use --no-check";
+
+/// Begins the error of a schedule's run that has made all of its backups.
+pub const NOT_REMOVED: &str = "old backups cannot be removed";
+
+/// Returns the message for the failed statement of a batch. The first one has the number 1.
+pub fn in_batch(number: usize, why: impl std::fmt::Display) -> String {
+    format!("statement {number} of the batch: {why}")
+}
+
+/// Returns the number and the reason in a message of [`in_batch`].
+pub fn split_batch(message: &str) -> Option<(usize, &str)> {
+    let (number, why) = message.strip_prefix("statement ")?.split_once(" of the batch: ")?;
+    Some((number.parse().ok()?, why))
+}
