@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
-use hyper::Method;
+use hyper::{Method, StatusCode};
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use tokio::io::Interest;
@@ -25,7 +25,7 @@ use quire_events::log::{Error, Event, Filter, Log};
 use quire_events::{http, schema};
 
 use super::checkpoints;
-use crate::api::Api;
+use crate::api::{Api, Refused};
 use crate::data::database::ClusterArgs;
 use crate::process::{CommandError, note, say};
 
@@ -269,8 +269,9 @@ impl Selection {
         }
         let path = http::log_path(&self.database, &self.log);
         let answer = api.get(&format!("{path}?kind={}&after={after}&limit=1", self.kind)).await;
-        match answer.map_err(|refusal| refusal.to_string()) {
-            Err(why) if why.contains("position") => anyhow!("{why} (with --after)"),
+        let is_lost = |refused: &Refused| refused.status == StatusCode::GONE;
+        match answer {
+            Err(why) if why.downcast_ref().is_some_and(is_lost) => anyhow!("{why} (with --after)"),
             _ => anyhow!("{error} Choose where to continue with --after"),
         }
     }

@@ -26,6 +26,11 @@ use crate::data::files::input::Format;
 use crate::data::files::plan::Options;
 use crate::data::files::remarks::{Finding, Remark};
 
+/// Only a deferred foreign key can break a constraint at the commit.
+#[derive(Debug, thiserror::Error)]
+#[error("at the commit: {0}")]
+struct CommitFailed(DriverError);
+
 /// A file that has passed the first pass.
 pub(crate) struct Load {
     table: Table,
@@ -192,7 +197,7 @@ impl Load {
         };
 
         // The failed commit has ended the transaction, so only another one can find the line.
-        if error.to_string().starts_with("at the commit: FOREIGN KEY")
+        if error.downcast_ref().is_some_and(|CommitFailed(cause)| cause.is_constraint())
             && let Err(found) = self.attempt(session, Ending::Diagnosis, progress).await
             && found.to_string().contains("FOREIGN KEY")
         {
@@ -309,7 +314,7 @@ impl Load {
             Err(DriverError::OutcomeUnknown { cause }) => bail!(cause),
             Err(error) => {
                 progress.in_doubt = None;
-                bail!("at the commit: {error}");
+                bail!(CommitFailed(error));
             }
         }
         progress.inserted += part.sent;
