@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use crate::member::Release;
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use crate::tls::Secret;
@@ -199,18 +200,15 @@ impl Access {
         on: impl IntoIterator<Item = &'a String>,
     ) -> Result<(), Failure> {
         let has_set = on.into_iter().any(|on| on != ALL && on.contains('*'));
-        if has_set && self.member.has_member_before_0_16().await {
-            return refuse(
-                "a member runs a version before 0.16, which would ignore a role on a set: upgrade \
-                 all members first",
-            );
+        if has_set {
+            self.member.check_release(Release::V0_16, "ignore a role on a set").await?;
         }
         Ok(())
     }
 
     /// Turns access control on or off. If the cluster had no admin, returns the token of a new one.
     pub(crate) async fn turn(&self, is_on: bool) -> Result<Option<String>, Failure> {
-        self.member.check_builds(|said| said.checks_access).await?;
+        self.member.check_release(Release::V0_14, "check no user").await?;
         let mut token = None;
         self.change(|rules| {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];

@@ -41,8 +41,8 @@ pub(crate) fn encode_own_description(description: Description) -> Bytes {
     bytes.into()
 }
 
-pub(crate) fn is_before_0_16(description: &[u8]) -> bool {
-    description.first().is_some_and(|bits| bits & SINCE_0_16 == 0)
+pub(crate) fn is_since_0_16(description: &[u8]) -> bool {
+    description.first().is_some_and(|bits| bits & SINCE_0_16 != 0)
 }
 
 pub(crate) fn encode_description(description: Description) -> Bytes {

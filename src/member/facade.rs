@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::AbortHandle;
 
+use super::Release;
 use super::databases::{Databases, database::Database, write::SlotUse};
 use super::description::Description;
 use super::executor::SqlExecutor;
@@ -269,9 +270,9 @@ macro_rules! delegate {
 
 impl Member {
     delegate! { shared:
-        pub(crate) async fn check_builds(&self, is_new: fn(&Description) -> bool)
-            -> Result<(), Failure>;
-        pub(crate) async fn has_member_before_0_16(&self) -> bool;
+        pub(crate) async fn releases(&self, limit: Duration) -> Vec<(NodeId, Option<Release>)>;
+        pub(crate) async fn member_before(&self, needed: Release) -> Option<NodeId>;
+        pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
         pub(crate) async fn progress(&self) -> Option<Progress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
         pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;

@@ -8,6 +8,7 @@
 //! | `failure`, `options`, `concerns`, `description`, `archiving` | plain values |
 //! | `disk_watch` | notices that the disk hangs |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
+//! | `releases` | finds members that run an older release |
 //! | `disk_inquiry` | asks another member if its disk works |
 //! | `executor` | limits on the threads that statements use |
 //! | `leader` | gain, loss and handover of leadership; the task that appends deltas to the log |
@@ -38,6 +39,7 @@ mod leader;
 pub(crate) mod membership;
 mod options;
 mod reads;
+mod releases;
 pub mod session;
 mod shared;
 mod system;
@@ -47,6 +49,7 @@ pub use facade::{Member, MemberParts};
 pub use failure::Failure;
 pub use leader::Leadership;
 pub use options::{MemberOptions, RoleOptions};
+pub(crate) use releases::Release;
 pub use session::Session;
 
 pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::description::{Description, decode_description, is_before_0_16};
+use super::description::{Description, decode_description};
 use super::{Archiving, Concerns, DiskWatch, Failure, MemberOptions};
 use crate::metrics::Metrics;
 use crate::raft::Core;
@@ -65,34 +65,6 @@ impl Shared {
     pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description> {
         let asked = self.network.call(id, address, Question::Describe, Bytes::new(), ANSWER_MAX);
         decode_description(&asked.await.ok()?).ok()
-    }
-
-    /// True if a member runs a version before 0.16. A member that does not answer does not count.
-    pub(crate) async fn has_member_before_0_16(&self) -> bool {
-        let others = self.others();
-        let asked = others.iter().map(|it| {
-            self.network.call(it.id, &it.address, Question::Describe, Bytes::new(), ANSWER_MAX)
-        });
-        let answers = futures::future::join_all(asked).await;
-        answers.iter().flatten().any(|description| is_before_0_16(description))
-    }
-
-    /// Fails if a member runs a build that `is_new` does not accept. A member that does not answer
-    /// is no obstacle.
-    pub(crate) async fn check_builds(
-        &self,
-        is_new: fn(&Description) -> bool,
-    ) -> Result<(), Failure> {
-        let asked = self.others().into_iter().map(|it| self.describe(it.id));
-        let mut answers = futures::future::join_all(asked).await;
-        answers.retain(|(_, said)| said.is_some_and(|said| !is_new(&said)));
-        let earlier: Vec<_> = answers.into_iter().map(|(id, _)| id).collect();
-        if earlier.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::Refused(format!(
-            "the nodes {earlier:?} run an earlier version of quire: upgrade all members first"
-        )))
     }
 
     /// Returns the state of this member's log. `None` when consensus has ended.

@@ -15,9 +15,7 @@ use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running,
 use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
 use crate::member::archives::{self, Archive, Edit, Settings, Target};
-use crate::member::{Failure, Member};
-use crate::raft::calls::CallError;
-use crate::raft::messages::Inquiry;
+use crate::member::{Failure, Member, Release};
 use quire_backup::encryption::Recipients;
 use quire_backup::history::{Directory, Facts, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
@@ -214,21 +212,17 @@ impl Setting {
     }
 }
 
-/// Returns the other members that do not say that they know archives, with the reason.
-async fn doubtful_members(member: &Member) -> Vec<(NodeId, CallError)> {
-    let mut found = Vec::new();
-    for other in member.core().view().members.into_iter().filter(|it| it.id != member.id()) {
-        let asked =
-            member.network().inquire(other.id, &other.address, Inquiry::Archive, ANSWER_MAX);
-        found.extend(asked.await.err().map(|error| (other.id, error)));
-    }
-    found
+/// Returns the other members that may not know archives. A silent one has no release.
+async fn doubtful_members(member: &Member) -> Vec<(NodeId, Option<Release>)> {
+    let mut members = member.releases(ANSWER_MAX).await;
+    members.retain(|(_, release)| release.is_none_or(|it| it < Release::V0_15));
+    members
 }
 
 /// Returns a warning about the members that may not go on with an archive when they lead.
 async fn warn_of_members(member: &Member) -> Option<String> {
     let doubtful = doubtful_members(member).await;
-    let earlier = doubtful.iter().find(|(_, why)| matches!(why, CallError::Refused(_)));
+    let earlier = doubtful.iter().find(|(_, release)| release.is_some());
     if let Some((id, _)) = earlier {
         return Some(format!(
             "node {id} runs an earlier version of quire: while it leads, the archive waits for its \
@@ -395,10 +389,10 @@ pub(crate) async fn encrypt(member: &Arc<Member>, keys: &[String]) -> Result<(),
     let doubtful = doubtful_members(member).await;
     let obstacle = if keys.is_empty() { None } else { doubtful.first() };
     match obstacle {
-        Some((id, CallError::Refused(_))) => {
+        Some((id, Some(_))) => {
             refuse(format!("node {id} runs an earlier version of quire: upgrade all members first"))
         }
-        Some((id, _)) => refuse(format!(
+        Some((id, None)) => refuse(format!(
             "node {id} does not answer, and may run an earlier version of quire: start it, or \
                  run `quire cluster remove {id}` first"
         )),

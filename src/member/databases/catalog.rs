@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::Databases;
 use super::database::Database;
 use crate::member::Failure;
+use crate::member::Release;
 use crate::raft::{Outcome, command};
 use quire_base::DatabaseName;
 use quire_store::pages::{Change, PAGE_SIZE, Store};
@@ -107,7 +108,7 @@ impl Databases {
         }
 
         if self.shared.catalog.last_change().is_none() {
-            self.shared.check_builds(|said| said.changes_catalog).await?;
+            self.shared.check_release(Release::V0_14, "stop at this change").await?;
         }
         self.leader.propose(command::change(change), term).await
     }

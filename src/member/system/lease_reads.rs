@@ -5,6 +5,7 @@
 
 use std::sync::{Arc, LazyLock};
 
+use crate::member::Release;
 use crate::member::database::Database;
 use crate::member::{Failure, Member};
 use crate::sqlite::{SqlError, Value};
@@ -39,11 +40,7 @@ fn find(id: DatabaseId) -> String {
 
 /// On the leader: makes `lease` the level of a database.
 pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
-    if member.has_member_before_0_16().await {
-        let why = "a member runs a version before 0.16, which would ignore this setting: upgrade \
-                   all members first";
-        return Err(Failure::Refused(why.to_owned()));
-    }
+    member.check_release(Release::V0_16, "ignore this setting").await?;
     change(member, name, "INSERT OR IGNORE INTO lease_reads VALUES(?)").await
 }
 

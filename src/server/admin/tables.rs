@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use crate::member::Release;
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel};
 use quire_base::{DatabaseName, Permission, ReadLevel};
@@ -22,8 +23,7 @@ pub(crate) async fn change(
     name: &DatabaseName,
     all: &[String],
 ) -> Result<Session, Failure> {
-    // An earlier build would lead without recording.
-    member.check_builds(|said| said.checks_access).await?;
+    member.check_release(Release::V0_14, "ignore this setting").await?;
     let (database, account) = (member.open_existing(name).await?, member.memory().open_account());
     let mut session = Session::with(member.clone(), database, Permission::Node, account);
     let statement = |sql| BatchStatement { sql, params: vec![], changes: None, may_return: false };

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::member::Release;
 use crate::server::client::ClientError;
 use crate::sqlite::pragma::{self, Setting};
 use crate::sqlite::tokens::{tokens, unquote};
@@ -147,7 +148,9 @@ impl JsonSession {
             // The client knows its stream, and closes it to roll back.
             Leftover::Transaction => !in_transaction,
             // As the next leader, an earlier version would let the writes fire their actions.
-            Leftover::KeysOff => self.session.client().member().has_member_before_0_16().await,
+            Leftover::KeysOff => {
+                self.session.client().member().member_before(Release::V0_16).await.is_some()
+            }
             Leftover::Setting(_) => true,
             // The PRAGMA needs no VACUUM in an empty database.
             Leftover::AutoVacuum => {
