@@ -3,9 +3,6 @@
 //! The server holds both values for each connection. A session can move to another connection
 //! between two statements, for example when the leader changes. There the functions would return 0,
 //! or the values of another caller.
-//!
-//! Only the text of a statement is checked. So a call inside a view or a trigger is not found. And
-//! each INSERT counts as a new rowid, even if it fails or inserts nothing.
 
 use parking_lot::Mutex;
 
@@ -14,12 +11,11 @@ use super::retry::op::Op;
 use super::sql::{self, Piece, Verb};
 use super::transport::connection::Connection;
 use crate::wire::Request;
-
-const FUNCTIONS: [&str; 2] = ["last_insert_rowid", "changes"];
+use quire_base::sql::counters::{self, Counter};
 
 /// True when `op` calls `last_insert_rowid()` or `changes()`.
 pub(super) fn are_needed_by(op: &Op) -> bool {
-    FUNCTIONS.iter().any(|function| sql::calls(op.sql().unwrap_or_default(), function))
+    counters::calls_any(op.sql().unwrap_or_default())
 }
 
 /// Numbers of the connections on which a session last wrote.
@@ -56,8 +52,9 @@ impl Numbers {
             return Ok(());
         }
         for Piece { text, .. } in sql::pieces(text) {
-            for (function, on) in FUNCTIONS.into_iter().zip([self.inserted_on, self.changed_on]) {
-                if on.is_some_and(|on| on != here) && sql::calls(text, function) && !defers(text) {
+            for (counter, on) in Counter::ALL.into_iter().zip([self.inserted_on, self.changed_on]) {
+                if on.is_some_and(|on| on != here) && counter.is_called_by(text) && !defers(text) {
+                    let function = counter.function();
                     return Err(DriverError::Invalid(format!(
                         "{function}() is lost, because the session has moved to another \
                          connection; the statement was not executed: use one transaction for the \
@@ -65,14 +62,11 @@ impl Numbers {
                     )));
                 }
             }
-            let verb = Verb::of(text);
-            // INTO finds an INSERT that follows a WITH clause.
-            let is_into = |word: &str| word.eq_ignore_ascii_case("INTO");
-            if verb.counts_changes() && !sql::is_read_only(text) {
+            if Counter::Changes.is_set_by(text) {
                 self.changed_on = Some(here);
-                if verb == Verb::Insert || sql::words(text).any(is_into) {
-                    self.inserted_on = Some(here);
-                }
+            }
+            if Counter::Rowid.is_set_by(text) {
+                self.inserted_on = Some(here);
             }
         }
         Ok(())

@@ -8,7 +8,7 @@
 
 use crate::server::http::unused::makes_temporary;
 use crate::sqlite::pragma::{self, Setting};
-use quire_base::sql::{self, Verb};
+use quire_base::sql::{self, Verb, counters};
 
 /// Bits of the first byte. Members of 0.14 send zeros, so their streams are never replaced.
 const REPLACEABLE: u8 = 1;
@@ -68,8 +68,7 @@ impl Carried {
 
 /// True when `sql` reads a counter of its session.
 pub(super) fn reads_counters(sql: &str) -> bool {
-    Verb::of(sql) != Verb::Create
-        && ["last_insert_rowid", "changes", "total_changes"].iter().any(|it| sql::calls(sql, it))
+    Verb::of(sql) != Verb::Create && (counters::calls_any(sql) || sql::calls(sql, "total_changes"))
 }
 
 #[cfg(test)]

@@ -7,10 +7,7 @@ use rusqlite::ffi;
 
 use crate::sqlite::SqlError;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
-use quire_base::sql::{self, Verb};
-
-const ROWID: &str = "last_insert_rowid";
-const CHANGES: &str = "changes";
+use quire_base::sql::counters::Counter;
 
 /// Knows which of a session's counters mean anything.
 #[derive(Default)]
@@ -22,25 +19,24 @@ pub(super) struct Counters {
 impl Counters {
     /// Takes each statement of the client. Fails for a write that needs a missing earlier one.
     pub(super) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
-        let verb = Verb::of(statement);
-        if self.has_inserted || !verb.counts_changes() || sql::is_read_only(statement) {
+        if self.has_inserted || !Counter::Changes.is_set_by(statement) {
             return Ok(());
         }
-        if calls_before_first_row(statement, ROWID) {
-            return Err(refusal(ROWID, "inserted"));
+        if calls_before_first_row(statement, Counter::Rowid) {
+            return Err(refusal(Counter::Rowid, "inserted"));
         }
-        if !self.has_written && calls_before_first_row(statement, CHANGES) {
-            return Err(refusal(CHANGES, "written"));
+        if !self.has_written && calls_before_first_row(statement, Counter::Changes) {
+            return Err(refusal(Counter::Changes, "written"));
         }
 
         self.has_written = true;
-        self.has_inserted = verb == Verb::Insert
-            || verb == Verb::With && sql::words(statement).any(|word| is_any(word, &["INTO"]));
+        self.has_inserted = Counter::Rowid.is_set_by(statement);
         Ok(())
     }
 }
 
-fn refusal(function: &str, done: &str) -> SqlError {
+fn refusal(counter: Counter, done: &str) -> SqlError {
+    let function = counter.function();
     let why = format!(
         "{function}() would be 0, because this session has not {done} yet: send both writes in one \
          request or one transaction, or pass the first one's result as a parameter"
@@ -49,7 +45,8 @@ fn refusal(function: &str, done: &str) -> SqlError {
 }
 
 /// A call in RETURNING, or in a later row of VALUES, sees the statement's own rows.
-fn calls_before_first_row(statement: &str, function: &str) -> bool {
+fn calls_before_first_row(statement: &str, counter: Counter) -> bool {
+    let function = counter.function();
     let mut depth = 0;
     let mut previous = ["", ""];
     for token in tokens(statement) {
@@ -69,6 +66,7 @@ fn calls_before_first_row(statement: &str, function: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use quire_base::sql;
 
     #[test]
     fn only_a_write_that_would_get_0_is_refused() {

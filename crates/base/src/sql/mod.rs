@@ -8,6 +8,8 @@
 
 // Public only for the other crates of Quire.
 #[doc(hidden)]
+pub mod counters;
+#[doc(hidden)]
 pub mod lexer;
 #[doc(hidden)]
 pub mod pragma;

@@ -209,7 +209,7 @@ fn goes_together(statement: &str) -> bool {
 /// A rollback does not set these counters back. So after a failed batch, a statement that runs
 /// again would get the values of the attempt that was undone.
 pub(super) fn reads_counters(statement: &str) -> bool {
-    ["last_insert_rowid", "changes"].iter().any(|function| sql::calls(statement, function))
+    sql::counters::calls_any(statement)
 }
 
 /// Returns true if a statement of a dump creates or fills one of the node's own tables.

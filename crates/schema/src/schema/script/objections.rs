@@ -13,6 +13,7 @@ use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
 use crate::schema::refill::{self, Refill, Spared};
 use crate::statement::{self, Use, is_listed};
+use quire_base::sql::counters::Counter;
 use quire_client::sql::{self, Control, Verb, lexer};
 
 /// The cure for a rebuild that would lose rows.
@@ -272,19 +273,18 @@ fn foreign_rollback(text: &str) -> Option<usize> {
 
 /// Finds a call of a counter that no earlier statement of the file has set. Returns its line, too.
 fn inherited_counter(text: &str) -> Option<(&'static str, usize)> {
-    let find = |function: &'static str, sets_it: fn(Verb) -> bool| {
+    Counter::ALL.into_iter().find_map(|counter| {
         for piece in sql::pieces(text) {
             let verb = Verb::of(piece.text);
             // A trigger or a view only stores the call.
-            if verb.counts_changes() && sql::calls(piece.text, function) {
-                return Some((function, piece.line));
+            if verb.counts_changes() && counter.is_called_by(piece.text) {
+                return Some((counter.function(), piece.line));
             }
-            if sets_it(verb) {
+            // Released files may rely on any WITH passing for a write.
+            if verb == Verb::With || counter.is_set_by(piece.text) {
                 break;
             }
         }
         None
-    };
-    find("last_insert_rowid", |verb| matches!(verb, Verb::Insert | Verb::With))
-        .or_else(|| find("changes", Verb::counts_changes))
+    })
 }
