@@ -19,6 +19,7 @@ use crate::sqlite::Retention;
 use crate::sqlite::connection::Described;
 use crate::sqlite::connection::foreign_keys::Actions;
 use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, Value};
+use quire_base::sql::redact::redact;
 use quire_base::{DatabaseName, Freshness, Permission, RequestId, limits, phrases, sql};
 
 use super::admission::{Client, ClientError};
@@ -383,8 +384,7 @@ impl ClientSession {
         {
             let (rules, caller) = (self.client.context.access.rules(), &self.client.caller);
             let who = rules.name_of(caller).unwrap_or("anonymous");
-            let tokens = sql::without_literals(shortened(sql::skip_blank(sql)));
-            let statement = &*String::from_utf8_lossy(tokens.trim_ascii_end());
+            let statement = redact(shortened(sql::skip_blank(sql)));
             let refused = shortened(error.message.trim_start_matches(phrases::NOT_AUTHORIZED));
             tracing::warn!(database = %self.name(), refused, who, from = %caller.from, statement,
                 "a statement was refused: not authorized");

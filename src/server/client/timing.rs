@@ -12,6 +12,7 @@ use serde::Serialize;
 use crate::member::Member;
 use crate::metrics::{Counter, Histogram, series};
 use quire_base::Clock;
+use quire_base::sql::redact::redact;
 use quire_base::sql::{self, Verb};
 
 /// Number of slow statements that are kept.
@@ -81,9 +82,7 @@ impl Timing {
 
     fn note_slow(&self, database: &str, text: &str, took: Duration) {
         self.slow_count.inc();
-        let tokens = sql::without_literals(text);
-        let statement =
-            String::from_utf8_lossy(tokens.trim_ascii_end()).replace(char::is_control, " ");
+        let statement = redact(text);
         let (at, seconds) = (self.clock.unix().as_secs(), took.as_millis() as f64 / 1000.0);
         let mut slow = self.slow.lock();
         let is_logged = slow.get(LINES_MAX - 1).is_none_or(|earlier| earlier.at != at);

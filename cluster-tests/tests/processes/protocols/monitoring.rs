@@ -37,8 +37,10 @@ async fn an_operator_sees_a_slow_statement_a_dead_member_and_a_lost_quorum() -> 
         (secure.cluster.wait_for_leader().await?, follower(&secure.cluster).await?);
     let mut admin = secure.as_admin().await?;
     admin.create("shop", "CREATE TABLE t(n)").await?;
-    admin.rows("shop", &format!("{MANY} SELECT sum(i), 'a password' FROM n")).await?;
-    logged(&secure.cluster, leader, "select sum ( i ) , ? from n").await?;
+    admin
+        .rows("shop", &format!("{MANY} SELECT sum(i), 'a password', \"a password\" FROM n"))
+        .await?;
+    logged(&secure.cluster, leader, "SELECT sum(i), ?").await?;
     ensure!(!secure.cluster.log(leader).contains("a password"));
 
     let metrics = admin.send("GET /metrics", "").await?.text();
@@ -66,8 +68,7 @@ async fn an_operator_sees_a_slow_statement_a_dead_member_and_a_lost_quorum() -> 
     let third = 6 - leader - other;
     secure.cluster.kill(third)?;
     let top = control(secure.cluster.dir(other), "top --every 200ms")?;
-    for words in
-        [&format!("leader: node {leader}"), "does not answer", "select sum ( i )", "reads/s"]
+    for words in [&format!("leader: node {leader}"), "does not answer", "SELECT sum(i)", "reads/s"]
     {
         ensure!(top.contains(words), "{words}: {top}");
     }

@@ -422,8 +422,9 @@ async fn what_an_admin_prepared_does_not_run_for_a_reader() -> Result<()> {
 async fn a_refused_statement_is_logged_with_its_user_and_without_its_values() -> Result<()> {
     let callers = Callers::start(1).await?;
     let (secure, reader) = (&callers.secure, &callers.tokens[4].1);
-    let sql =
-        |mark: &str| format!("DELETE FROM t AS \"{mark}\n\u{1b}\" WHERE n IN ('hush', 987654321)");
+    let sql = |mark: &str| {
+        format!("DELETE FROM t AS [{mark}\n\u{1b}] WHERE n IN ('hush', \"hush\", 987654321)")
+    };
     for door in [Door::Cursor, Door::AuthRequest] {
         ensure!(!run_sql(secure, door, (Read, reader), &sql(&format!("{door:?}"))).await?);
     }
@@ -435,7 +436,7 @@ async fn a_refused_statement_is_logged_with_its_user_and_without_its_values() ->
     logged(&secure.cluster, 1, "Prepare").await?;
     let log = secure.cluster.log(1);
     for mark in ["Cursor", "AuthRequest", "Query", "Exec", "Prepare"] {
-        let statement = format!(r#"delete from t as \"{mark}\n\u{{1b}}\" where n in ( ? , ? )"#);
+        let statement = format!("DELETE FROM t AS [{mark}  ] WHERE n IN (?");
         let parts = ["was refused", "role write", "shop", "\"Read\"", "127.0.0.1:", &statement];
         let lines = log.lines().filter(|line| parts.iter().all(|part| line.contains(part)));
         ensure!(lines.count() == 1, "{mark}: {log}");
