@@ -88,7 +88,7 @@ pub(crate) fn defines_reserved(sql: &str) -> bool {
         return false;
     }
     let mut before = "";
-    sql::tokens(sql).any(|token| {
+    sql::lexer::tokens(sql).any(|token| {
         let before = std::mem::replace(&mut before, token);
         // A virtual table finds names within its strings. After the sign of a parameter, SQLite may
         // divide the text into other tokens. In both cases the prefix counts anywhere.

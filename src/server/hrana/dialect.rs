@@ -23,7 +23,7 @@ pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
     }
     let is_read_only = sql::control(sql) == Some(Control::Begin)
         && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
-        && sql::tokens(sql)
+        && sql::lexer::tokens(sql)
             .skip(2)
             .all(|token| token == ";" || token.eq_ignore_ascii_case("TRANSACTION"));
     if is_read_only { "BEGIN TRANSACTION READONLY" } else { sql }.into()

@@ -16,7 +16,7 @@ pub mod pragma;
 #[doc(hidden)]
 pub mod redact;
 
-use lexer::{Token, is_any, offset, scan, token};
+use lexer::{Token, is_any, offset, scan, token, unquote};
 use pragma::Pragma;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -271,6 +271,7 @@ fn hides_line(comment: &str) -> bool {
 
 /// Tokens of a text without blanks and comments: words, strings and names with their quotes, and
 /// single signs. A doubled quote begins a new token.
+// For programs of releases. Quire itself uses `lexer::tokens`.
 pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
     scan(text).filter(|(found, _)| !matches!(found, Token::Blank { .. })).map(|(_, text)| text)
 }
@@ -285,14 +286,10 @@ pub fn words(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-fn unquoted(name: &str) -> &str {
-    name.trim_matches(['\'', '"', '`', '[', ']'])
-}
-
 /// True when a statement calls `function` without arguments. The name may be in quotes.
 pub fn calls(statement: &str, function: &str) -> bool {
     let mut last = [""; 3];
-    tokens(statement).any(|text| {
+    lexer::tokens(statement).any(|text| {
         last = [last[1], last[2], text.trim_matches(['"', '`', '[', ']'])];
         last[1..] == ["(", ")"] && last[0].eq_ignore_ascii_case(function)
     })
@@ -342,12 +339,12 @@ pub fn leaves_state(statement: &str) -> bool {
             pragma_argument(statement).is_some_and(|(name, _)| is_any(name, LASTING_PRAGMAS))
         }
         Verb::Create => {
-            let head: Vec<&str> = tokens(skip_blank(statement)).skip(1).take(7).collect();
+            let head: Vec<&str> = lexer::tokens(skip_blank(statement)).skip(1).take(7).collect();
             let before_name = ["UNIQUE", "VIRTUAL", "TABLE", "VIEW", "INDEX", "TRIGGER"];
             let is_keyword =
                 |word: &&&str| is_any(word, &before_name) || is_any(word, &["IF", "NOT", "EXISTS"]);
             let mut name = head.iter().skip_while(is_keyword);
-            let in_temp = name.next().is_some_and(|schema| is_any(unquoted(schema), &["TEMP"]))
+            let in_temp = name.next().is_some_and(|schema| is_any(&unquote(schema), &["TEMP"]))
                 && name.next() == Some(&".");
             in_temp || head.first().is_some_and(|word| is_any(word, &["TEMP", "TEMPORARY"]))
         }
@@ -398,20 +395,21 @@ pub fn control(statement: &str) -> Option<Control> {
 /// Code that answers such a statement without SQLite must check this. After a forgotten semicolon,
 /// the text includes the next statement.
 pub fn is_bare_end(statement: &str) -> bool {
-    let mut rest = tokens(statement).filter(|token| *token != ";").skip(1);
+    let mut rest = lexer::tokens(statement).filter(|token| *token != ";").skip(1);
     rest.next().is_none_or(|word| is_any(word, &["TRANSACTION"])) && rest.nth(1).is_none()
 }
 
 /// Returns the word CONCURRENT of a `BEGIN CONCURRENT`, as a slice of `statement`.
 pub fn concurrent_word(statement: &str) -> Option<&str> {
-    let second = (Verb::of(statement) == Verb::Begin).then(|| tokens(skip_blank(statement)).nth(1));
+    let second =
+        (Verb::of(statement) == Verb::Begin).then(|| lexer::tokens(skip_blank(statement)).nth(1));
     second.flatten().filter(|word| is_any(word, &["CONCURRENT"]))
 }
 
 /// Name of the savepoint in a SAVEPOINT or RELEASE statement, in lower case and without quotes.
 pub fn savepoint(statement: &str) -> Option<String> {
-    let name = tokens(statement).filter(|text| *text != ";").last();
-    name.map(|name| unquoted(name).to_ascii_lowercase())
+    let name = lexer::tokens(statement).filter(|text| *text != ";").last();
+    name.map(|name| unquote(name).to_ascii_lowercase())
 }
 
 /// Largest parameter number that SQLite allows: the NNN in `?NNN`.

@@ -36,7 +36,7 @@ fn without_lone_cr(text: &str) -> String {
     let lines: Vec<String> = text.split("\r\n").map(|line| line.replace('\r', "\n")).collect();
     let all = lines.join("\r\n");
     let mut fixed = all.clone();
-    for quoted in sql::tokens(&all).filter(|token| token.contains('\n')) {
+    for quoted in lexer::tokens(&all).filter(|token| token.contains('\n')) {
         let start = lexer::offset(&all, quoted);
         fixed.replace_range(start..start + quoted.len(), &text[start..start + quoted.len()]);
     }
@@ -50,7 +50,7 @@ fn without_lone_cr(text: &str) -> String {
 fn transaction_bounds(text: &str) -> Result<Vec<Range<usize>>, Error> {
     const WORDS: &str = "BEGIN DEFERRED IMMEDIATE EXCLUSIVE COMMIT END TRANSACTION ;";
     // After a forgotten semicolon, the piece includes the next statement.
-    let is_bare = |text| sql::tokens(text).all(|token| is_listed(token, WORDS));
+    let is_bare = |text| lexer::tokens(text).all(|token| is_listed(token, WORDS));
 
     let mut bounds = Vec::new();
     let mut open_begin = None;
@@ -79,5 +79,5 @@ fn transaction_bounds(text: &str) -> Result<Vec<Range<usize>>, Error> {
         let start = lexer::offset(text, token);
         start..start + token.len()
     };
-    Ok(bounds.into_iter().flat_map(sql::tokens).map(range).collect())
+    Ok(bounds.into_iter().flat_map(lexer::tokens).map(range).collect())
 }

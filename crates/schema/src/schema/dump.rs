@@ -11,6 +11,7 @@ use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
 use crate::old_names::{self, with_present_names};
 use crate::tables::{BOOKKEEPING, NODES_TRIGGERS, NODES_VIEW, PUBLICATIONS_TRIGGER};
+use quire_base::sql::lexer;
 use quire_client::params;
 
 impl Schema {
@@ -81,33 +82,21 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
 
 /// Breaks lines at each `", "`, except in quotes, in comments, and in lines with `UNIQUE`.
 fn format_table(sql: &str) -> String {
+    let commas = lexer::tokens(sql).filter(|token| *token == ",");
+    let mut commas = commas.map(|comma| lexer::offset(sql, comma)).peekable();
     let mut out = String::new();
-    let mut quote: Option<char> = None;
     for line in sql.split_inclusive('\n') {
-        let whole = line.contains("UNIQUE");
-        let (mut rest, mut comment) = (line, false);
-        while let Some(c) = rest.chars().next() {
-            let mut len = c.len_utf8();
-            match quote {
-                Some('*') if rest.starts_with("*/") => (quote, len) = (None, 2),
-                Some(open) if open != '*' && c == open => quote = None,
-                Some(_) => {}
-                None if comment => {}
-                None if rest.starts_with("--") => comment = true,
-                None if rest.starts_with("/*") => (quote, len) = (Some('*'), 2),
-                None if "'\"`".contains(c) => quote = Some(c),
-                None if c == '[' => quote = Some(']'),
-                None if !whole && rest.starts_with(", ") => {
-                    out += ",\n    ";
-                    rest = rest.get(2..).unwrap_or_default();
-                    continue;
-                }
-                None => {}
+        let start = lexer::offset(sql, line);
+        let stays_whole = line.contains("UNIQUE");
+        let mut copied = 0;
+        while let Some(comma) = commas.next_if(|at| *at < start + line.len()) {
+            let at = comma - start;
+            if !stays_whole && line[at..].starts_with(", ") {
+                out.extend([&line[copied..at], ",\n    "]);
+                copied = at + ", ".len();
             }
-            let (taken, after) = rest.split_at(len);
-            out += taken;
-            rest = after;
         }
+        out += &line[copied..];
     }
     out
 }

@@ -83,7 +83,7 @@ impl<'a> Rebuilds<'a> {
         names.push(table.to_owned());
         for text in self.texts.iter().take(last.saturating_sub(1)).skip(first) {
             let is_name = |word: String| names.iter().any(|it| it.eq_ignore_ascii_case(&word));
-            if !sql::tokens(text).map(lexer::unquote).any(is_name) {
+            if !lexer::tokens(text).map(lexer::unquote).any(is_name) {
                 continue;
             }
 
@@ -93,7 +93,7 @@ impl<'a> Rebuilds<'a> {
                 return true;
             }
             if has_rows && defines("VIEW") {
-                let head = sql::tokens(text).take_while(|it| !statement::is_listed(it, "AS ("));
+                let head = lexer::tokens(text).take_while(|it| !statement::is_listed(it, "AS ("));
                 names.extend(head.last().map(lexer::unquote));
             }
         }

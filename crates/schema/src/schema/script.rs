@@ -304,7 +304,7 @@ impl<'a> Script<'a> {
     /// any other statement.
     async fn run_tools_statement(&mut self, text: &str) -> Result<bool, DatabaseError> {
         // VACUUM changes no row, and cannot run in a transaction.
-        if sql::tokens(text).all(|token| is_listed(token, "VACUUM main ;"))
+        if sql::lexer::tokens(text).all(|token| is_listed(token, "VACUUM main ;"))
             && Verb::of(text) == Verb::Vacuum
         {
             let warning = "VACUUM was skipped: to shrink the database, send it with `quire sql`";

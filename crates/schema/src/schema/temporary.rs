@@ -18,7 +18,7 @@ impl Temporary {
         tx: &mut dyn Tx,
         text: &str,
     ) -> Result<Option<Temporary>, DatabaseError> {
-        if !sql::tokens(text).any(|token| is_listed(&lexer::unquote(token), "TEMP TEMPORARY")) {
+        if !lexer::tokens(text).any(|token| is_listed(&lexer::unquote(token), "TEMP TEMPORARY")) {
             return Ok(None);
         }
         Temporary::list(tx).await.map(Some)

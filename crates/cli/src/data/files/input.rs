@@ -9,7 +9,7 @@ use anyhow::{Result, bail, ensure};
 use indicatif::ProgressBar;
 
 use crate::process::progress_bar;
-use quire_base::sql::{self, Verb, lexer};
+use quire_base::sql::{Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_text::{Encoding, Reader};
 
@@ -218,7 +218,7 @@ impl Input {
 
     pub fn format_of_words(&self) -> Format {
         let text = &self.start();
-        let mut tokens = sql::tokens(text);
+        let mut tokens = lexer::tokens(text);
         let [first, second] = [(); 2].map(|()| tokens.next().unwrap_or_default());
         let is_verb = Verb::of(first) != Verb::Other || lexer::is_any(first, &["DROP"]);
         let is_statement = second.starts_with(char::is_alphanumeric) && text.contains(';')

@@ -104,7 +104,7 @@ pub fn split_rows(statement: &str, bytes: usize) -> Option<(&str, Vec<&str>)> {
     if statement.len() <= bytes || Verb::of(statement) != Verb::Insert {
         return None;
     }
-    let mut tokens = sql::tokens(statement);
+    let mut tokens = lexer::tokens(statement);
     let word = tokens.find(|token| lexer::is_any(token, &["VALUES", "SELECT", "WITH"]));
     let word = word.filter(|word| word.eq_ignore_ascii_case("VALUES"))?;
     let head = &statement[..lexer::offset(statement, word) + word.len()];

@@ -107,7 +107,7 @@ impl Script<'_> {
         }
 
         let listed = sql::parameter_list(statement).first().map(|(name, _)| *name);
-        let Some(name) = listed.or_else(|| sql::tokens(statement).find(|token| *token == "#"))
+        let Some(name) = listed.or_else(|| lexer::tokens(statement).find(|token| *token == "#"))
         else {
             return Ok(());
         };

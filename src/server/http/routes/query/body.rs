@@ -217,8 +217,9 @@ fn transaction_frame(script: &str) -> Option<[usize; 2]> {
     let mut rest = texts.enumerate().skip_while(|(_, text)| Verb::of(text) == Verb::Pragma);
 
     // After a forgotten semicolon, a BEGIN or a COMMIT includes another statement.
-    let is_begin =
-        |text| Verb::of(text) == Verb::Begin && sql::tokens(text).all(|word| is_any(word, BEGIN));
+    let is_begin = |text| {
+        Verb::of(text) == Verb::Begin && sql::lexer::tokens(text).all(|word| is_any(word, BEGIN))
+    };
     let is_commit = |text| Verb::of(text) == Verb::Commit && sql::is_bare_end(text);
     let (first, _) = rest.next().filter(|(_, text)| is_begin(text))?;
     let (last, _) = rest.last().filter(|(_, text)| is_commit(text))?;
