@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::layout::Layout;
+use super::program::{Instruction, any_instruction};
 use keyed::Keyed;
 
 /// A longer statement or program is not examined.
@@ -106,15 +107,6 @@ impl Roots {
         }
         Ok(roots)
     }
-}
-
-struct Instruction {
-    address: i64,
-    opcode: String,
-    p1: i64,
-    p2: i64,
-    p3: i64,
-    p4: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -265,24 +257,12 @@ fn explain(raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Vec
     if sql.len() > SQL_BYTES_MAX {
         return Ok(None);
     }
-    let mut query = raw.prepare(&format!("EXPLAIN {sql}"))?;
-    let mut rows = query.raw_query();
     let mut program = Vec::new();
-    while let Some(row) = rows.next()? {
-        if program.len() == INSTRUCTIONS_MAX {
-            return Ok(None);
-        }
-        program.push(Instruction {
-            address: row.get(0)?,
-            opcode: row.get(1)?,
-            p1: row.get(2)?,
-            p2: row.get(3)?,
-            p3: row.get(4)?,
-            // A literal of the client need not be UTF-8.
-            p4: row.get(5).unwrap_or_default(),
-        });
-    }
-    Ok(Some(program))
+    let is_too_long = any_instruction(raw, sql, |instruction| {
+        program.push(instruction);
+        program.len() > INSTRUCTIONS_MAX
+    })?;
+    Ok((!is_too_long).then_some(program))
 }
 
 /// Leaves out two scans that SQLite makes for itself, and in which order cannot matter: the search

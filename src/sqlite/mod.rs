@@ -27,6 +27,7 @@ pub(crate) mod link;
 mod loaded;
 pub(crate) mod pragma;
 pub(crate) mod preupdate;
+mod program;
 mod query;
 mod recent;
 mod reporter;

@@ -10,6 +10,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 
 use super::super::tokens::{tokens, unquote};
 use super::{Connection, Ran, SqlError, with_cause};
+use crate::sqlite::program::any_instruction;
 
 /// Finds the copy of the table `?1` that drizzle-kit, Alembic or knex makes in a rebuild. Alembic
 /// cuts the name after 50 characters. knex has a random number in place of the table's name.
@@ -54,22 +55,15 @@ pub(crate) fn dropped_table(sql: &str) -> Option<String> {
 /// lists after the main program. Only that of a trigger has a name, and RESTRICT opens no table for
 /// writing.
 fn program_has_action(connection: &rusqlite::Connection, sql: &str) -> rusqlite::Result<bool> {
-    let text = format!("EXPLAIN {}", quire_base::sql::skip_blank(sql));
-    let mut explain = connection.prepare(&text)?;
-    let mut instructions = explain.raw_query();
     let mut programs = 0;
     let mut in_action = false;
-    while let Some(instruction) = instructions.next()? {
-        if instruction.get::<_, i64>("addr")? == 0 {
+    any_instruction(connection, sql, |instruction| {
+        if instruction.address == 0 {
             programs += 1;
-            let name = instruction.get_ref("p4")?.as_str().unwrap_or_default();
-            in_action = programs > 1 && !name.starts_with("-- TRIGGER");
+            in_action = programs > 1 && !instruction.p4.starts_with("-- TRIGGER");
         }
-        if in_action && instruction.get::<_, String>("opcode")? == "OpenWrite" {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+        in_action && instruction.opcode == "OpenWrite"
+    })
 }
 
 impl Connection {
