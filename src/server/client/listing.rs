@@ -18,6 +18,10 @@ const LISTS: [(&str, &str); 3] =
 /// Words that work with a table, but not with a common table expression that stands for it.
 const OF_TABLES: [&str; 4] = ["_rowid_", "oid", "INDEXED", "arg"];
 
+/// Condition with which drizzle-kit leaves out the tables of libSQL's server. Such a query leaves
+/// out all of the node's tables too. Otherwise its tool would try to drop them.
+const WITHOUT_SERVER_TABLES: &str = r"NOT LIKE 'libsql\_%' ESCAPE";
+
 /// A longer query stays as it is.
 const TOKENS_MAX: usize = 10_000;
 
@@ -51,7 +55,7 @@ fn table_list(sql: &str) -> Option<String> {
         }
         _ => return None,
     };
-    let is_shown = is_shown("name");
+    let is_shown = is_shown("name", sql);
     Some(format!("SELECT * FROM main.pragma_table_list WHERE {is_shown}{of_schema}"))
 }
 
@@ -74,8 +78,11 @@ fn without_schema(sql: &str) -> Option<String> {
     Some(format!("{} {}", sql.get(..offset(schema)?)?, sql.get(offset(list)?..)?))
 }
 
-/// Returns the condition that `column` names no hidden table.
-fn is_shown(column: &str) -> String {
+/// Returns the condition that `column` names no table that is hidden from `query`.
+fn is_shown(column: &str, query: &str) -> String {
+    if query.contains(WITHOUT_SERVER_TABLES) {
+        return format!(r"{column} NOT LIKE '\_quire\_%' ESCAPE '\'");
+    }
     format!("{column} NOT IN ('{}')", ID_TABLES.join("', '"))
 }
 
@@ -146,7 +153,7 @@ fn filtered(sql: &str) -> Option<String> {
 
     let columns = if needs_rowid { "rowid AS rowid, *" } else { "*" };
     let filter = |(list, column): &(&str, &str)| {
-        let is_shown = is_shown(column);
+        let is_shown = is_shown(column, sql);
         format!("{list} AS NOT MATERIALIZED (SELECT {columns} FROM main.{list} WHERE {is_shown})")
     };
     let read = LISTS.iter().zip(is_read).filter(|(_, is_read)| *is_read);

@@ -6,21 +6,11 @@ use std::borrow::Cow;
 
 use crate::server::client::ClientError;
 use crate::server::http::statement::{JsonSession, sql_error};
-use quire_base::sql::{self, Control, Verb};
+use quire_base::sql::{self, Control};
 use quire_schema::alter_column::{self, Change};
 
-/// Condition with which drizzle-kit leaves out the tables of libSQL's server.
-const WITHOUT_SERVER_TABLES: &str = r"NOT LIKE 'libsql\_%' ESCAPE";
-
-const WITHOUT_RESERVED: &str = r"WITH sqlite_master AS (SELECT * FROM main.sqlite_master
-    WHERE tbl_name NOT LIKE '\_quire\_%' ESCAPE '\') ";
-
-/// Translates libSQL's `BEGIN READONLY`. A query of the schema that leaves out the tables of
-/// libSQL's server also leaves out those of the node. Otherwise its tool would try to drop them.
+/// Translates libSQL's `BEGIN READONLY`.
 pub(super) fn for_sqlite(sql: &str) -> Cow<'_, str> {
-    if Verb::of(sql) == Verb::Select && sql.contains(WITHOUT_SERVER_TABLES) {
-        return format!("{WITHOUT_RESERVED}{}", sql::skip_blank(sql)).into();
-    }
     let is_read_only = sql::control(sql) == Some(Control::Begin)
         && sql::words(sql).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("READONLY"))
         && sql::lexer::tokens(sql)
