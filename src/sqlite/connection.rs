@@ -245,7 +245,7 @@ impl Connection {
     /// it.
     fn prepare(&self, sql: &str) -> Result<Prepared, SqlError> {
         let sql = self.before_statement(sql)?;
-        let cached = self.statements.borrow_mut().take(&sql);
+        let cached = self.statements.borrow_mut().take(&sql).filter(|it| it.is_reusable);
         let prepared = match cached {
             Some(cached) => cached,
             None => self.compile(&sql)?,
@@ -260,6 +260,11 @@ impl Connection {
 
     /// Lets SQLite prepare `sql`, and finds out which permission the statement needs.
     fn compile(&self, sql: &str) -> Result<Prepared, SqlError> {
+        let is_check = pragma::checks_integrity(sql);
+        if is_check {
+            self.prepare_for_check()?;
+        }
+
         // Preparing may load the schema and the statistics of ANALYZE. If the budget of steps
         // interrupted that, SQLite would silently keep incomplete statistics.
         let prepare = |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
@@ -271,7 +276,9 @@ impl Connection {
             Err(error) => Err(error),
         };
         let needed = self.guard.needed(sql, statement.is_readonly(), is_valid)?;
-        Ok(Prepared::new(sql, statement, needed))
+        let mut prepared = Prepared::new(sql, statement, needed);
+        prepared.is_reusable = !is_check;
+        Ok(prepared)
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.

@@ -18,6 +18,7 @@ use super::guard::Verdict;
 use super::tokens::{is_any, quoted};
 use quire_base::limits;
 use quire_base::sql::pragma::Pragma;
+use quire_base::sql::{self, Verb};
 
 /// PRAGMAs that only read, with or without an argument.
 const INFORMING: &[&str] = &[
@@ -198,6 +199,14 @@ pub(crate) fn optimize_all_tables(sql: &str) -> Option<String> {
     let mask = if pragma.argument.is_some() { pragma.unsigned_number()? } else { DEFAULT_MASK };
     let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
     Some(format!("PRAGMA {schema}optimize = {}", mask | ALL_TABLES))
+}
+
+/// True when `sql` names a PRAGMA that checks the database, or that PRAGMA's table.
+pub(super) fn checks_integrity(sql: &str) -> bool {
+    const CHECKS: [&str; 4] =
+        ["integrity_check", "quick_check", "pragma_integrity_check", "pragma_quick_check"];
+    matches!(Verb::of(sql), Verb::Pragma | Verb::Select)
+        && sql::words(sql).any(|word| is_any(word, &CHECKS))
 }
 
 /// True when `sql` is `PRAGMA optimize`. SQLite may report it as read-only, but it can run ANALYZE,

@@ -311,6 +311,8 @@ pub(crate) struct Prepared {
     pub statement: Statement,
     /// Permission that a user of the statement needs.
     pub needed: Permission,
+    /// False if each run must begin with a new compilation.
+    pub is_reusable: bool,
     /// Memory of the text and the statement.
     bytes: usize,
 }
@@ -353,7 +355,7 @@ impl StatementCache {
 impl Prepared {
     pub(crate) fn new(sql: &str, statement: Statement, needed: Permission) -> Prepared {
         let bytes = statement.bytes() + sql.len();
-        Prepared { sql: sql.into(), statement, needed, bytes }
+        Prepared { sql: sql.into(), statement, needed, is_reusable: true, bytes }
     }
 }
 

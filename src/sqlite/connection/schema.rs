@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use quire_base::sql;
+use rusqlite::TransactionState;
 
 use super::{Connection, SqlError, with_cause};
 
@@ -34,17 +35,30 @@ impl Connection {
         };
 
         if self.schema_version.swap(version, Ordering::Relaxed) != version || has_new_statistics {
-            self.raw.flush_prepared_statement_cache();
-            self.statements.borrow_mut().clear();
-            self.recorder.forget_tables();
-            self.numbering.forget_tables();
-            self.internally(FORGET_SCHEMA)?;
+            self.forget_schema()?;
         }
 
         // Without a snapshot, the next statement may read a newer version, and must check again.
         if !reads_nothing {
             self.link.note_schema();
         }
+        Ok(())
+    }
+
+    /// Makes a check of integrity see what a new connection would. FTS5 checks a table against its
+    /// cached structure, even if another connection has written since. A transaction that writes
+    /// keeps its virtual tables, which may hold its changes in memory.
+    pub(super) fn prepare_for_check(&self) -> Result<(), SqlError> {
+        let is_writing = self.raw.transaction_state(None::<&str>)? == TransactionState::Write;
+        if is_writing { Ok(()) } else { self.forget_schema() }
+    }
+
+    fn forget_schema(&self) -> Result<(), SqlError> {
+        self.raw.flush_prepared_statement_cache();
+        self.statements.borrow_mut().clear();
+        self.recorder.forget_tables();
+        self.numbering.forget_tables();
+        self.internally(FORGET_SCHEMA)?;
         Ok(())
     }
 

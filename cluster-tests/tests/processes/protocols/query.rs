@@ -306,6 +306,22 @@ async fn no_column_or_byte_is_lost_in_json() -> Result<()> {
     Ok(())
 }
 
+/// A pooled connection searches, another one writes, and the first one checks.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sound_full_text_table_passes_each_check() -> Result<()> {
+    let schema = "CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES('tea')";
+    let (_cluster, mut http) = database("searched", schema).await?;
+    let checks =
+        ["PRAGMA integrity_check", "PRAGMA quick_check", "SELECT * FROM pragma_quick_check"];
+    // The second round would find each check in the cache of statements.
+    for check in checks.repeat(2) {
+        http.rows("searched", "SELECT * FROM f('tea')").await?;
+        http.rows("searched", "INSERT INTO f VALUES('more tea')").await?;
+        assert_eq!(http.rows("searched", check).await?, json!([["ok"]]), "{check}");
+    }
+    Ok(())
+}
+
 /// Even with the conflict rule FAIL, the statement's first row must not be committed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_statement_keeps_no_row() -> Result<()> {
