@@ -2,7 +2,8 @@
 //! single node uses the database.
 //!
 //! The copy is made while the migration holds the write lock and has committed nothing. So the copy
-//! has the state before the migration.
+//! has the state before the migration. It replaces the earlier copy only after the commit, so a
+//! failed migration leaves that one alone.
 //!
 //! *Invariant*: if `global.bak` exists, it is a complete copy. A failed backup leaves no partial
 //! file under this name.
@@ -11,18 +12,19 @@ use std::sync::Arc;
 
 use super::database::Database;
 use super::error::Error;
-use quire_disk::{Disk, DiskFile};
+use quire_disk::Disk;
 
 /// Name of the copy, in the directory given to [`ensure_schema`](super::Cluster::ensure_schema).
 pub const FILE: &str = "global.bak";
 
 const TEMPORARY: &str = "global.bak.new";
 
-pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Result<(), Error> {
+/// Writes the copy under a temporary name. Returns false if there is nothing to copy.
+pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Result<bool, Error> {
     let mut pieces = database.copy().await?;
     let mut next = pieces.next().await?;
     if next.is_none() {
-        return Ok(());
+        return Ok(false);
     }
     let file = blocking(disk, |disk| disk.create(TEMPORARY)).await?;
     let mut at = 0;
@@ -32,13 +34,13 @@ pub(super) async fn write(database: &dyn Database, disk: &Arc<dyn Disk>) -> Resu
         at += len;
         next = pieces.next().await?;
     }
-    blocking(disk, move |disk| finish(disk, &*file)).await
+    blocking(disk, move |disk| file.sync().and_then(|()| disk.sync_dir(""))).await?;
+    Ok(true)
 }
 
-fn finish(disk: &dyn Disk, file: &dyn DiskFile) -> std::io::Result<()> {
-    file.sync()?;
-    disk.rename(TEMPORARY, FILE)?;
-    disk.sync_dir("")
+/// Gives the written copy its name.
+pub(super) async fn keep(disk: &Arc<dyn Disk>) -> Result<(), Error> {
+    blocking(disk, |disk| disk.rename(TEMPORARY, FILE).and_then(|()| disk.sync_dir(""))).await
 }
 
 async fn blocking<T: Send + 'static>(

@@ -316,6 +316,16 @@ async fn backup() {
 }
 
 #[tokio::test]
+async fn a_failed_change_leaves_the_earlier_backup() {
+    let alone = alone().await;
+    assert_eq!(alone.ensure(2).await, Ok(Status::Ready));
+    let earlier = alone.disk.bytes("global.bak").unwrap();
+    quire_disk::replace(&alone.disk, "patch.global.sql", b"DROP TABLE missing").unwrap();
+    assert!(alone.ensure(3).await.is_err());
+    assert!(alone.disk.bytes("global.bak").unwrap() == earlier);
+}
+
+#[tokio::test]
 async fn backup_before_a_patch_and_before_a_fresh_schema() {
     let mut alone = alone().await;
     quire_disk::replace(&alone.disk, "patch.global.sql", b"DROP TABLE precious").unwrap();
@@ -377,9 +387,9 @@ async fn the_hook_fails() {
     copy.database.refuse(On::Copy, "boom");
     assert_eq!(copy.ensure(1).await, Err(format!("{backup}boom")));
     assert!(!tables(&*copy.database).await.contains(&"more_0".to_owned()));
-    // The backup makes five disk calls, and each round fails one of them. If the backup fails, no
-    // migration runs.
-    for call in 0..5 {
+    // The backup makes four disk calls before the commit, and each round fails one of them. If the
+    // backup fails, no migration runs.
+    for call in 0..4 {
         let alone = alone().await;
         alone.disk.fail_call(call, Fault::Io);
         let error = alone.ensure(1).await.unwrap_err();
@@ -389,7 +399,8 @@ async fn the_hook_fails() {
     }
     let plain = alone().await;
     plain.ensure(1).await.unwrap();
-    assert_eq!(plain.disk.calls(), 5, "{:?}", plain.disk.transcript());
+    // Two more give the copy its name.
+    assert_eq!(plain.disk.calls(), 6, "{:?}", plain.disk.transcript());
 }
 
 #[tokio::test]

@@ -79,10 +79,10 @@ async fn the_patch_runs_once_whenever_the_power_fails() {
                 machine.disk.fail_from(cut, Fault::Io);
             }
             let database = machine.database();
-            // The last run before the power cut. It succeeds only if the five disk calls of the
-            // backup come before the cut.
+            // The last run before the power cut. It succeeds only if the four disk calls that write
+            // the backup come before the cut.
             let told = machine.cluster(&database).ensure_schema("", dir()).await;
-            let copied = cut >= begin + 5;
+            let copied = cut >= begin + 4;
             assert_eq!(told.is_ok(), copied, "cut {cut}: {told:?}");
             let ran = select(&*database, "SELECT count(*) FROM ran").await;
             assert_eq!(ran, [u8::from(copied).to_string()], "nothing without a copy");

@@ -70,6 +70,8 @@ pub(super) struct Tried {
     pub(super) has_migrated: bool,
     /// True when one of these or the patch file has run.
     has_changed: bool,
+    /// True when a copy from before that change is written.
+    has_copy: bool,
 }
 
 /// What the gate's callbacks share during one attempt.
@@ -117,6 +119,17 @@ pub(super) async fn attempt(
     }
 
     let tried = attempt.tried.lock().clone();
+    // A patch file is committed even if the updates must wait.
+    let may_have_committed = match &done {
+        Ok(_) | Err(Error::GracefulAbort { .. }) => true,
+        Err(error) => error.is_outcome_unknown(),
+    };
+    if may_have_committed
+        && tried.has_copy
+        && let Err(error) = backup::keep(disk).await
+    {
+        tracing::warn!(%error, "the copy from before the migration has kept its temporary name");
+    }
     match done {
         Ok(initial) => Ok(Tried { initial, ..tried }),
         Err(Error::GracefulAbort { behind }) => Ok(Tried { behind: Some(behind), ..tried }),
@@ -164,7 +177,8 @@ impl Attempt {
         let is_first = !std::mem::replace(&mut self.tried.lock().has_changed, true);
         if is_first {
             (self.on_change)();
-            back_up(change, tx, &*self.database, &self.disk).await?;
+            let has_copy = back_up(change, tx, &*self.database, &self.disk).await?;
+            self.tried.lock().has_copy = has_copy;
         }
         if change != Change::Patch {
             self.tried.lock().has_migrated = true;
@@ -368,16 +382,16 @@ pub(super) async fn write_detail(tx: &mut dyn Tx, id: i64, level: &Level) -> Res
 
 /// Writes a backup of the database before the first change. Skips a database that is replicated on
 /// several nodes. Also skips a database without application tables, unless the change is the patch
-/// file.
+/// file. Returns true if it has written one.
 async fn back_up(
     change: Change,
     tx: &mut dyn Tx,
     database: &dyn Database,
     disk: &Arc<dyn Disk>,
-) -> Result<(), Error> {
+) -> Result<bool, Error> {
     let is_new = change != Change::Patch && !tables::has_application(tx).await?;
     if is_new || is_clustered(tx).await? {
-        return Ok(());
+        return Ok(false);
     }
     let done = backup::write(database, disk).await;
     // The role `schema` is enough to migrate, also for the only instance of an application.
@@ -386,11 +400,11 @@ async fn back_up(
         && !replicated.may_copy().await
     {
         tracing::info!(file = backup::FILE, "no copy is made, because that needs the role admin");
-        return Ok(());
+        return Ok(false);
     }
-    done.within("failed to backup global database")?;
+    let is_written = done.within("failed to backup global database")?;
     tracing::info!(before = %change, file = backup::FILE, "the database was copied");
-    Ok(())
+    Ok(is_written)
 }
 
 async fn is_clustered(tx: &mut dyn Tx) -> Result<bool, Error> {
