@@ -287,6 +287,10 @@ async fn an_operator_handles_a_poison_event_and_a_lease() -> Result<()> {
     let lease = Lease::acquire(db.clone(), "mailer", &options).await?.context("no lease")?;
     let row = format!("mailer,{},", lease.fence().number());
     says(cluster, "leases list shop --mode csv", 0, &row).await?;
+    let expire = "UPDATE ev_lease SET expires_at = 1 WHERE name = 'mailer'";
+    db.write(&db::WriteId::random(), db::Statement::new(expire).into()).await?;
+    ensure!(!says(cluster, "leases list shop --mode csv", 0, "").await?.contains("mailer"));
+    says(cluster, "leases list shop --expired --mode csv", 0, &row).await?;
     says(cluster, "leases end shop mailer", 0, "mailer: ended").await?;
     says(cluster, "leases end shop mailer", 1, "has no owner").await?;
     let late = Append { log: values.table(), events: vec![event(json!(1))], only_if: Vec::new() };

@@ -292,13 +292,23 @@ pub struct LeaseInfo {
 
 /// Returns the first 10,000 leases that have not expired, by name.
 pub async fn list(db: &dyn Database) -> Result<Vec<LeaseInfo>, DbError> {
+    list_expiring_after(db, db.dialect().now()).await
+}
+
+/// Like [`list`], with the expired leases that no process has taken over. Their owners can still
+/// write.
+pub async fn list_with_expired(db: &dyn Database) -> Result<Vec<LeaseInfo>, DbError> {
+    list_expiring_after(db, "0").await
+}
+
+async fn list_expiring_after(db: &dyn Database, time: &str) -> Result<Vec<LeaseInfo>, DbError> {
     let now = db.dialect().now();
     let sql = format!(
-        "SELECT name, fence, expires_at - {now} FROM ev_lease WHERE expires_at > {now} \
+        "SELECT name, fence, expires_at - {now} FROM ev_lease WHERE expires_at > {time} \
          ORDER BY name LIMIT 10000"
     );
     let info = |mut row: Row| {
-        let expires_in = Duration::from_micros(row.take(2)?);
+        let expires_in = Duration::from_micros(row.take::<i64>(2)?.try_into().unwrap_or(0));
         Ok(LeaseInfo { name: row.take(0)?, fence: row.take(1)?, expires_in })
     };
     db.read(ReadLevel::Linearizable, Statement::new(sql)).await?.into_iter().map(info).collect()

@@ -30,6 +30,9 @@ enum LeasesCommand {
     List {
         /// Name of the database
         database: String,
+        /// Also list the expired ones, whose owners can write until a takeover
+        #[arg(long)]
+        expired: bool,
     },
     /// Take a lease from its owner, so that another process can take it at once
     End {
@@ -42,7 +45,8 @@ enum LeasesCommand {
 
 pub(crate) async fn run(args: &LeasesArgs) -> Result<()> {
     let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
-    let (LeasesCommand::List { database } | LeasesCommand::End { database, .. }) = &args.command;
+    let (LeasesCommand::List { database, .. } | LeasesCommand::End { database, .. }) =
+        &args.command;
     let db = Cluster::new(client.database(database));
     schema::check(&db).await?;
     if let LeasesCommand::End { name, .. } = &args.command {
@@ -50,8 +54,12 @@ pub(crate) async fn run(args: &LeasesArgs) -> Result<()> {
         say(format_args!("{name}: ended"));
         return Ok(());
     }
+    let leases = match args.command {
+        LeasesCommand::List { expired: true, .. } => lease::list_with_expired(&db).await?,
+        _ => lease::list(&db).await?,
+    };
     let mut rows: Vec<Vec<Value>> = Vec::new();
-    for held in lease::list(&db).await? {
+    for held in leases {
         let seconds = Value::Float(held.expires_in.as_millis() as f64 / 1000.0);
         rows.push(vec![held.name.into(), held.fence.into(), seconds]);
     }
