@@ -9,8 +9,9 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 
+use crate::server::http::unused::{Leftover, unused};
 use crate::sqlite::Value;
-use quire_base::sql;
+use quire_base::sql::{self, Control};
 
 /// Clients send blobs with and without padding.
 pub(in crate::server) const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -90,6 +91,28 @@ impl StreamRequest {
             let pieces = script.into_iter().flat_map(sql::pieces).map(|piece| piece.text);
             pieces.chain(script.is_none().then(|| sql.unwrap_or_default()))
         })
+    }
+
+    /// Returns the states that this request, as the first of a stream, leaves for later ones.
+    pub(super) fn leftovers(&self) -> Vec<Leftover> {
+        if self.begins_own_transaction() {
+            return Vec::new();
+        }
+        unused(self.statements(|_| None)).into_iter().map(Leftover::of).collect()
+    }
+
+    /// True for the start of a library's `transaction()`, which knows its stream, and may close it
+    /// without any work. A library asks for no rows of its own BEGIN, but always for those of its
+    /// user.
+    fn begins_own_transaction(&self) -> bool {
+        let steps = self.batch.iter().flat_map(|batch| &batch.steps);
+        let Some(first) = self.stmt.iter().chain(steps.map(|step| &step.stmt)).next() else {
+            return false;
+        };
+        let commits = |sql| sql::control(sql) == Some(Control::Commit);
+        first.want_rows == Some(false)
+            && first.sql.as_deref().and_then(sql::control) == Some(Control::Begin)
+            && !self.statements(|_| None).any(commits)
     }
 
     /// Returns each place of an SQL text, with the id that may stand for it.

@@ -256,8 +256,8 @@ impl Socket {
             Err(problem) => return Ok(Some(refusal(id, &problem, permit))),
         };
         // A write must not run without a setting that has ended, unused, with an earlier stream.
-        if let Err(problem) = self.lost.check(&request, &lone) {
-            return Ok(Some(refusal(id, &problem, permit)));
+        if let Err(missed) = self.lost.check(request.statements(|_| None), &lone) {
+            return Ok(Some(refusal(id, &missed.into(), permit)));
         }
 
         // The stored texts have made the request larger, so it needs more permits.
@@ -267,7 +267,11 @@ impl Socket {
         }
 
         let call = self.call.clone();
-        let turn = if is_first { self.order.add(&request) } else { Turn::default() };
+        let turn = if is_first {
+            self.order.add(|| request.statements(|_| None), request.leftovers())
+        } else {
+            Turn::default()
+        };
         // A stream reads its queue until the queue is closed.
         let _ = queue.unbounded_send(Job { id, request, call, permit, held, turn });
         Ok(None)

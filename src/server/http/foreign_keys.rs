@@ -19,8 +19,6 @@ use crate::sqlite::pragma;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
-use super::problem::Problem;
-
 /// The last thing that a session's client has said about foreign keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Said {
@@ -219,25 +217,24 @@ impl ClientKeys {
         if new_names.contains(&name) { stored.remove_name(name).await } else { Ok(()) }
     }
 
-    /// Tells the user's other sessions what the client has said.
+    /// Tells the user's other sessions what the client has said. Fails if that is not stored, and
+    /// later sessions would rely on it.
     pub(super) async fn store(
         &mut self,
         client: &Client,
         database: &Arc<Database>,
-    ) -> Result<(), Problem> {
+    ) -> Result<(), Failure> {
         if self.said == self.stored {
             return Ok(());
         }
         let changed = Box::pin(self.change_rows(client, database)).await;
         match changed {
             Ok(()) => self.stored = self.said,
-            // The statements before this PRAGMA may have committed.
-            Err(failure) if matches!(self.said, Said::UnusedOff | Said::UnusedOn) => {
-                let why = format!("its PRAGMA foreign_keys was not stored ({failure})");
-                return Err(Problem::unknown(why));
-            }
+            Err(failure) if self.is_lone() => return Err(failure),
             // The PRAGMA has had its effect, so the request has not failed.
-            Err(failure) => tracing::debug!(%failure, "cannot store a PRAGMA foreign_keys"),
+            Err(failure) => {
+                tracing::debug!(target: "quire::server::http::foreign_keys", %failure, "cannot store a PRAGMA foreign_keys")
+            }
         }
         Ok(())
     }

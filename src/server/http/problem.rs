@@ -11,6 +11,7 @@ use serde::Serialize;
 use crate::access::Denied;
 use crate::member::Failure;
 use crate::server::client::ClientError;
+use crate::server::http::unused::Missed;
 use crate::sqlite::{Request, SqlError};
 use quire_base::memory::Exhausted;
 
@@ -159,6 +160,12 @@ impl From<ClientError> for Problem {
             ClientError::TooManyClients(why) => Problem::unavailable("TOO_MANY_CLIENTS", why),
             ClientError::Failed(failure) => failure.into(),
         }
+    }
+}
+
+impl From<Missed> for Problem {
+    fn from(missed: Missed) -> Problem {
+        Problem::bad("SQL_INPUT_ERROR", missed.to_string())
     }
 }
 

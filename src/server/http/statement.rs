@@ -2,6 +2,8 @@
 //!
 //! *Invariant*: a statement stops when its request is dropped.
 
+mod leftovers;
+
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -196,7 +198,10 @@ impl JsonSession {
             return Ok(());
         }
         let stored = self.keys.store(self.session.client(), self.session.database());
-        stored.await
+        // The statements before the PRAGMA may have committed.
+        stored.await.map_err(|failure| {
+            Problem::unknown(format!("its PRAGMA foreign_keys was not stored ({failure})"))
+        })
     }
 
     pub(super) async fn start_into<S: RowSink + Send + 'static>(

@@ -7,14 +7,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::member::Release;
-use crate::server::client::ClientError;
 use crate::sqlite::pragma::{self, Setting};
-use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
-
-use super::problem::Problem;
-use super::statement::JsonSession;
 
 /// True when `sql` makes a temporary object, or attaches a database.
 pub(crate) fn makes_temporary(sql: &str) -> bool {
@@ -85,7 +79,7 @@ impl Unused {
 }
 
 /// The kind of state that an [`unused`] statement leaves.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Leftover {
     Transaction,
     KeysOff,
@@ -93,6 +87,16 @@ pub(crate) enum Leftover {
     AutoVacuum,
     Temporary,
 }
+
+/// The error of a write that would run without the state that an earlier stream has left.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "nothing was run, because {} on an earlier stream has had no effect: it ended with that \
+     stream, so {}",
+    .0.name(),
+    .0.remedy()
+)]
+pub(crate) struct Missed(pub Leftover);
 
 impl Leftover {
     pub(crate) fn of(sql: &str) -> Leftover {
@@ -105,7 +109,13 @@ impl Leftover {
         }
     }
 
-    pub(crate) fn name(self) -> String {
+    /// Returns the message with which its statement is refused.
+    pub(crate) fn refusal(self) -> String {
+        let (what, remedy) = (self.name(), self.remedy());
+        format!("{what} would have no effect, because its session ends with this request: {remedy}")
+    }
+
+    fn name(self) -> String {
         match self {
             Leftover::Transaction => "BEGIN or SAVEPOINT".to_owned(),
             Leftover::KeysOff => format!("PRAGMA {}", pragma::FOREIGN_KEYS),
@@ -115,7 +125,7 @@ impl Leftover {
         }
     }
 
-    pub(crate) fn remedy(self) -> &'static str {
+    fn remedy(self) -> &'static str {
         match self {
             Leftover::Transaction => {
                 "use transaction() or batch() of your client, or send the whole transaction on \
@@ -133,56 +143,6 @@ impl Leftover {
                  `quire sql`"
             }
         }
-    }
-}
-
-impl JsonSession {
-    /// Returns the error for a statement that [`unused`] has found, or `None` if it may run.
-    pub(crate) async fn refusal_of_unused(
-        &mut self,
-        sql: &str,
-    ) -> Result<Option<Problem>, ClientError> {
-        let leftover = Leftover::of(sql);
-        let in_transaction = self.session.client_has_transaction();
-        let is_refused = match leftover {
-            // The client knows its stream, and closes it to roll back.
-            Leftover::Transaction => !in_transaction,
-            // As the next leader, an earlier version would let the writes fire their actions.
-            Leftover::KeysOff => {
-                self.session.client().member().member_before(Release::V0_16).await.is_some()
-            }
-            Leftover::Setting(_) => true,
-            // The PRAGMA needs no VACUUM in an empty database.
-            Leftover::AutoVacuum => {
-                self.run(sql).await?;
-                let mode = self.select::<(i64,)>("PRAGMA auto_vacuum", vec![]).await?.pop();
-                mode.map(|(mode,)| mode) != pragma::auto_vacuum(sql)
-            }
-            Leftover::Temporary => self.changes_other_statements(sql).await?,
-        };
-        if !is_refused {
-            return Ok(None);
-        }
-
-        // Python's `libsql` hides this error, and goes on as if foreign keys were off.
-        self.keys.follow(sql, in_transaction);
-        let (what, remedy) = (leftover.name(), leftover.remedy());
-        let why = format!(
-            "{what} would have no effect, because its session ends with this request: {remedy}"
-        );
-        Ok(Some(Problem::bad("SQL_INPUT_ERROR", why)))
-    }
-
-    /// True for a temporary trigger, and for a temporary table or view that hides a stored one. A
-    /// later request that needs any other temporary object fails by itself.
-    async fn changes_other_statements(&mut self, sql: &str) -> Result<bool, ClientError> {
-        let ends_name =
-            |token: &str| ["(", "AS", "USING"].iter().any(|it| it.eq_ignore_ascii_case(token));
-        let name = tokens(sql).take_while(|token| !ends_name(token)).last().map(unquote);
-        let find = "SELECT 1 FROM main.sqlite_schema WHERE name = ? COLLATE NOCASE";
-        let hidden = self.select::<(i64,)>(find, vec![name.unwrap_or_default().into()]).await?;
-        let is_trigger = sql::words(sql).take(3).any(|word| word.eq_ignore_ascii_case("TRIGGER"));
-        Ok(is_trigger || !hidden.is_empty())
     }
 }
 

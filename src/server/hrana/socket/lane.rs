@@ -209,7 +209,7 @@ impl Lane {
         let mut out = Output::whole(self.account.hold_nothing());
         out.put_json(r#"{"request_id":"#, &id, ",");
 
-        let refusal = turn.wait().await.err();
+        let refusal = turn.wait().await.err().map(Problem::from);
         let ran = match (request.kind, &self.state) {
             // These requests succeed even on a stream that has failed.
             (RequestKind::CloseStream, _) => {

@@ -12,34 +12,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::server::hrana::messages::StreamRequest;
-use crate::server::http::problem::Problem;
-use crate::server::http::unused::{Leftover, unused};
-use quire_base::sql::{self, Control, Verb};
+use crate::server::http::unused::{Leftover, Missed};
+use quire_base::sql::{self, Verb};
 
 /// Longest wait for a `close_stream` that the client has sent together with its request.
 pub(super) const CLOSE_WAIT_MAX: Duration = Duration::from_millis(20);
-
-/// Returns the states that the first request of a stream leaves for later requests.
-pub(super) fn leftovers(request: &StreamRequest) -> Vec<Leftover> {
-    if begins_own_transaction(request) {
-        return Vec::new();
-    }
-    unused(request.statements(|_| None)).into_iter().map(Leftover::of).collect()
-}
-
-/// True for the start of a library's `transaction()`, which knows its stream, and may close it
-/// without any work. A library asks for no rows of its own BEGIN, but always for those of its user.
-fn begins_own_transaction(request: &StreamRequest) -> bool {
-    let steps = request.batch.iter().flat_map(|batch| &batch.steps);
-    let Some(first) = request.stmt.iter().chain(steps.map(|step| &step.stmt)).next() else {
-        return false;
-    };
-    let commits = |sql| sql::control(sql) == Some(Control::Commit);
-    first.want_rows == Some(false)
-        && first.sql.as_deref().and_then(sql::control) == Some(Control::Begin)
-        && !request.statements(|_| None).any(commits)
-}
 
 /// The state that a stream's first request has left. The stream and its socket share it.
 #[derive(Clone, Default)]
@@ -82,37 +59,31 @@ impl Lost {
     }
 
     /// Fails once, for the first request that may write without the lost state.
-    pub(super) fn check(&mut self, request: &StreamRequest, stream: &Lone) -> Result<(), Problem> {
+    pub(super) fn check<'a>(
+        &mut self,
+        statements: impl Iterator<Item = &'a str>,
+        stream: &Lone,
+    ) -> Result<(), Missed> {
         let Some(lost) = self.0 else { return Ok(()) };
         // The streams of a pool each begin with the same settings.
         if lost != Leftover::Transaction && stream.0.lock().leftover == Some(lost) {
             return Ok(());
         }
-        if !may_write(request) {
+        if !may_write(statements) {
             return Ok(());
         }
 
         self.0 = None;
-        Err(without(lost))
+        Err(Missed(lost))
     }
 }
 
-/// True when a statement of the request may change the database.
-pub(super) fn may_write(request: &StreamRequest) -> bool {
-    request.statements(|_| None).any(|sql| {
+/// True when one of the statements may change the database.
+pub(super) fn may_write<'a>(mut statements: impl Iterator<Item = &'a str>) -> bool {
+    statements.any(|sql| {
         Verb::of(sql) != Verb::Pragma
             && sql::control(sql).is_none()
             && !sql::is_read_only(sql)
             && !sql::leaves_state(sql)
     })
-}
-
-/// Returns the error for a write that would run without the state `lost`.
-pub(super) fn without(lost: Leftover) -> Problem {
-    let (what, remedy) = (lost.name(), lost.remedy());
-    let why = format!(
-        "nothing was run, because {what} on an earlier stream has had no effect: it ended with \
-         that stream, so {remedy}"
-    );
-    Problem::bad("SQL_INPUT_ERROR", why)
 }

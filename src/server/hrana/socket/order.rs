@@ -6,12 +6,10 @@
 
 use tokio::sync::watch;
 
-use crate::server::hrana::messages::StreamRequest;
-use crate::server::http::problem::Problem;
-use crate::server::http::unused::Leftover;
+use crate::server::http::unused::{Leftover, Missed};
 use crate::sqlite::pragma;
 
-use super::lone::{leftovers, may_write, without};
+use super::lone::may_write;
 
 /// A request that others may wait for. The channel closes when they may go on. Its value is the
 /// state that the request has failed to leave.
@@ -25,11 +23,14 @@ pub(super) struct Order {
 }
 
 impl Order {
-    /// Adds the first request of a stream.
-    pub(super) fn add(&mut self, request: &StreamRequest) -> Turn {
-        let leftovers = leftovers(request);
-        let writes = may_write(request);
-        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_lone_on(request);
+    /// Adds the first request of a stream, by its statements and the states that they leave.
+    pub(super) fn add<'a, I: Iterator<Item = &'a str>>(
+        &mut self,
+        statements: impl Fn() -> I,
+        leftovers: Vec<Leftover>,
+    ) -> Turn {
+        let writes = may_write(statements());
+        let sets_foreign_keys = leftovers.contains(&Leftover::KeysOff) || has_lone_on(statements);
         let is_lone = sets_foreign_keys || !leftovers.is_empty();
         if !is_lone && !writes {
             return Turn::default();
@@ -61,12 +62,12 @@ impl Order {
 }
 
 /// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
-fn has_lone_on(request: &StreamRequest) -> bool {
+fn has_lone_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> bool {
     let foreign_keys_of = |sql: &str| {
         pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on)
     };
-    request.statements(|_| None).last().and_then(foreign_keys_of) == Some(true)
-        && !request.statements(|_| None).any(|sql| foreign_keys_of(sql) == Some(false))
+    statements().last().and_then(foreign_keys_of) == Some(true)
+        && !statements().any(|sql| foreign_keys_of(sql) == Some(false))
 }
 
 /// The position of one request in the [`Order`]. Later requests go on when it is dropped.
@@ -90,14 +91,14 @@ impl Turn {
     }
 
     /// Waits for the earlier requests. Fails for a write behind a lone statement that has failed.
-    pub(super) async fn wait(&mut self) -> Result<(), Problem> {
+    pub(super) async fn wait(&mut self) -> Result<(), Missed> {
         for mut request in std::mem::take(&mut self.earlier) {
             while request.changed().await.is_ok() {}
             let lost = *request.borrow();
             if self.writes
                 && let Some(lost) = lost
             {
-                return Err(without(lost));
+                return Err(Missed(lost));
             }
         }
         Ok(())
