@@ -2,12 +2,13 @@
 //! [`ClientSession`] runs its SQL within its role and its limits. `memory` charges requests and
 //! results, `records` lists the sessions for operators, and `timing` measures statements.
 //! `statistics` has the totals of each statement. `listing` leaves the tables of request ids out of
-//! lists of tables.
+//! lists of tables. `lone` has the rules for a session that ends with its request.
 //!
 //! *Invariant*: a protocol runs SQL only through a [`ClientSession`].
 
 mod admission;
 mod listing;
+pub(super) mod lone;
 pub(super) mod memory;
 pub(super) mod records;
 mod session;

@@ -6,7 +6,7 @@
 //! *Invariant*: a new stream runs a statement only if the lost stream would have given the same
 //! result.
 
-use crate::server::http::unused::makes_temporary;
+use crate::server::client::lone::unused::makes_temporary;
 use crate::sqlite::pragma::{self, Setting};
 use quire_base::sql::{self, Verb, counters};
 

@@ -17,12 +17,12 @@ use hyper::http::StatusCode;
 
 use crate::member::Failure;
 use crate::member::session::Answer;
+use crate::server::client::lone::unused::Unused;
 use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
 use crate::server::http::problem::{NOT_LEADER, Problem, STREAM_EXPIRED};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
-use crate::server::http::unused::Unused;
 use crate::sqlite::{Ran, Value, json};
 use quire_base::limits;
 use quire_base::sql::{self, Control, Verb};

@@ -1,13 +1,10 @@
 //! Hrana over a WebSocket. One task reads messages, runs all streams of the socket, and writes the
-//! answers. `lane` runs one stream, and `transport` has the socket itself. `lone` notices a
-//! setting that ends with its stream, and `order` lets writes wait for it.
+//! answers. `lane` runs one stream, and `transport` has the socket itself.
 //!
 //! *Invariant*: the requests of one stream run in their order. Only the first may wait for another
 //! stream. The node stops reading while too many requests have no answer.
 
 mod lane;
-mod lone;
-mod order;
 mod transport;
 
 use std::collections::BTreeMap;
@@ -34,9 +31,9 @@ use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
 use super::streams::Streams;
+use crate::server::client::lone::late::{Lone, Lost};
+use crate::server::client::lone::order::{Order, Turn};
 use lane::{Job, Lane};
-use lone::{Lone, Lost};
-use order::{Order, Turn};
 use transport::{Closing, Reader, Reply};
 
 /// Limit of the unanswered requests of a socket. Each [`PERMIT_BYTES`] of a request count as one.

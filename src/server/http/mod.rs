@@ -16,9 +16,6 @@
 //! | `statement`, `sink` | runs one statement, and writes its rows as JSON |
 //! | `database`, `value_sink` | a session as a database of `quire-events` |
 //! | `once` | the header `Idempotency-Key` |
-//! | `unused` | refuses settings that would end with their request |
-//! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
-//! | `foreign_keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
 //!
 //! *Invariant*: no body is kept before its caller is known. A request that uses a database counts
 //! as one client for `limits.connections`. No answer is held in memory as a whole, unless its
@@ -26,9 +23,7 @@
 //! speaks HTTP/1.0.
 
 pub(super) mod attempt;
-mod counters;
 mod database;
-mod foreign_keys;
 pub(super) mod forward;
 mod generations;
 mod once;
@@ -43,7 +38,6 @@ mod routes;
 pub(super) mod sink;
 pub(super) mod statement;
 mod unchunked;
-pub(super) mod unused;
 mod value_sink;
 
 use std::convert::Infallible;

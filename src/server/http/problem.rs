@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::access::Denied;
 use crate::member::Failure;
 use crate::server::client::ClientError;
-use crate::server::http::unused::Missed;
+use crate::server::client::lone::unused::Missed;
 use crate::sqlite::{Request, SqlError};
 use quire_base::memory::Exhausted;
 

@@ -7,7 +7,7 @@ use crate::sqlite::pragma;
 use crate::sqlite::tokens::tokens;
 use quire_base::sql::{self, Control, Verb};
 
-use super::foreign_keys::ClientKeys;
+use crate::server::client::lone::foreign_keys::ClientKeys;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Repeat {

@@ -19,13 +19,13 @@ use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
 use super::attempt::runner::AttemptRunner;
-use super::counters::Counters;
-use super::foreign_keys::{ClientKeys, Naming};
 use super::output::Output;
 use super::problem::Problem;
 use super::request::HttpRequest;
 use super::sink::{Excerpt, JsonSink, RowForm};
 use super::value_sink::ValueSink;
+use crate::server::client::lone::counters::Counters;
+use crate::server::client::lone::foreign_keys::{ClientKeys, Naming};
 
 /// The next rows of a statement.
 type Slice<S = JsonSink> = Result<Answer<S>, ClientError>;

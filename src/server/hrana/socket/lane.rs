@@ -39,9 +39,9 @@ use crate::server::net::sockets::ConnectionPermit;
 use quire_base::limits;
 use quire_base::memory::{Account, Held};
 
-use super::lone::{CLOSE_WAIT_MAX, Lone};
-use super::order::Turn;
 use super::transport::Reply;
+use crate::server::client::lone::late::{CLOSE_WAIT_MAX, Lone};
+use crate::server::client::lone::order::Turn;
 
 /// Interval of the empty requests that keep a baton valid.
 const RENEW_EVERY: Duration = Duration::from_secs(limits::STREAM_IDLE_MAX.as_secs() / 3);

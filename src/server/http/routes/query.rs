@@ -14,6 +14,7 @@ use std::sync::Arc;
 use hyper::http::{HeaderValue, StatusCode};
 
 use crate::member::Failure;
+use crate::server::client::lone::unused::unused;
 use crate::server::client::memory::charge_result;
 use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
@@ -23,7 +24,6 @@ use crate::server::http::repeat::Repeat;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, changes};
-use crate::server::http::unused::unused;
 use crate::sqlite::{Ran, Request, Retention, Value, pragma};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission, limits};

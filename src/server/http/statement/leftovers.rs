@@ -2,8 +2,8 @@
 
 use crate::member::Release;
 use crate::server::client::ClientError;
+use crate::server::client::lone::unused::Leftover;
 use crate::server::http::problem::Problem;
-use crate::server::http::unused::Leftover;
 use crate::sqlite::pragma;
 use crate::sqlite::tokens::{tokens, unquote};
 use quire_base::sql;

@@ -12,15 +12,15 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::server::http::unused::{Leftover, Missed};
+use super::unused::{Leftover, Missed};
 use quire_base::sql::{self, Verb};
 
 /// Longest wait for a `close_stream` that the client has sent together with its request.
-pub(super) const CLOSE_WAIT_MAX: Duration = Duration::from_millis(20);
+pub(crate) const CLOSE_WAIT_MAX: Duration = Duration::from_millis(20);
 
 /// The state that a stream's first request has left. The stream and its socket share it.
 #[derive(Clone, Default)]
-pub(super) struct Lone(Arc<Mutex<Noted>>);
+pub(crate) struct Lone(Arc<Mutex<Noted>>);
 
 #[derive(Default)]
 struct Noted {
@@ -31,14 +31,14 @@ struct Noted {
 
 impl Lone {
     /// Notes the state that the stream's first request leaves, if a write could rely on it.
-    pub(super) fn note(&self, leftovers: &[Leftover]) {
+    pub(crate) fn note(&self, leftovers: &[Leftover]) {
         // The leader stores an OFF for all sockets, and no write depends on `auto_vacuum`.
         let matters = |it: &&Leftover| !matches!(it, Leftover::KeysOff | Leftover::AutoVacuum);
         self.0.lock().leftover = leftovers.iter().find(matters).copied();
     }
 
     /// Notes that the state needs no warning when its stream closes.
-    pub(super) fn note_use(&self) {
+    pub(crate) fn note_use(&self) {
         self.0.lock().is_used = true;
     }
 
@@ -50,16 +50,16 @@ impl Lone {
 
 /// The state that a socket has lost with one of its streams, until its client is told.
 #[derive(Default)]
-pub(super) struct Lost(Option<Leftover>);
+pub(crate) struct Lost(Option<Leftover>);
 
 impl Lost {
     /// Notes that a stream closes, and loses the state that no request has used.
-    pub(super) fn note_close(&mut self, stream: &Lone) {
+    pub(crate) fn note_close(&mut self, stream: &Lone) {
         self.0 = stream.unused().or(self.0);
     }
 
     /// Fails once, for the first request that may write without the lost state.
-    pub(super) fn check<'a>(
+    pub(crate) fn check<'a>(
         &mut self,
         statements: impl Iterator<Item = &'a str>,
         stream: &Lone,

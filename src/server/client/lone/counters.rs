@@ -11,14 +11,14 @@ use quire_base::sql::counters::Counter;
 
 /// Knows which of a session's counters mean anything.
 #[derive(Default)]
-pub(super) struct Counters {
+pub(crate) struct Counters {
     has_written: bool,
     has_inserted: bool,
 }
 
 impl Counters {
     /// Takes each statement of the client. Fails for a write that needs a missing earlier one.
-    pub(super) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
+    pub(crate) fn admit(&mut self, statement: &str) -> Result<(), SqlError> {
         if self.has_inserted || !Counter::Changes.is_set_by(statement) {
             return Ok(());
         }

@@ -6,10 +6,10 @@
 
 use tokio::sync::watch;
 
-use crate::server::http::unused::{Leftover, Missed};
+use super::unused::{Leftover, Missed};
 use crate::sqlite::pragma;
 
-use super::lone::may_write;
+use super::late::may_write;
 
 /// A request that others may wait for. The channel closes when they may go on. Its value is the
 /// state that the request has failed to leave.
@@ -17,14 +17,14 @@ type Unanswered = watch::Receiver<Option<Leftover>>;
 
 /// The unanswered first requests of a socket's streams. The socket's permits limit their number.
 #[derive(Default)]
-pub(super) struct Order {
+pub(crate) struct Order {
     lone: Vec<Unanswered>,
     writes: Vec<Unanswered>,
 }
 
 impl Order {
     /// Adds the first request of a stream, by its statements and the states that they leave.
-    pub(super) fn add<'a, I: Iterator<Item = &'a str>>(
+    pub(crate) fn add<'a, I: Iterator<Item = &'a str>>(
         &mut self,
         statements: impl Fn() -> I,
         leftovers: Vec<Leftover>,
@@ -72,7 +72,7 @@ fn has_lone_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> b
 
 /// The position of one request in the [`Order`]. Later requests go on when it is dropped.
 #[derive(Default)]
-pub(super) struct Turn {
+pub(crate) struct Turn {
     /// The states that the request leaves for later requests.
     pub leftovers: Vec<Leftover>,
     writes: bool,
@@ -84,14 +84,14 @@ pub(super) struct Turn {
 
 impl Turn {
     /// Notes that the stream stays open. Then only its foreign keys concern other streams.
-    pub(super) fn note_open(&mut self) {
+    pub(crate) fn note_open(&mut self) {
         if !self.sets_foreign_keys {
             self.later = None;
         }
     }
 
     /// Waits for the earlier requests. Fails for a write behind a lone statement that has failed.
-    pub(super) async fn wait(&mut self) -> Result<(), Missed> {
+    pub(crate) async fn wait(&mut self) -> Result<(), Missed> {
         for mut request in std::mem::take(&mut self.earlier) {
             while request.changed().await.is_ok() {}
             let lost = *request.borrow();
@@ -105,7 +105,7 @@ impl Turn {
     }
 
     /// Makes the writes that wait for this request fail.
-    pub(super) fn note_failure(&self) {
+    pub(crate) fn note_failure(&self) {
         // No write depends on `auto_vacuum`.
         let lost = self.leftovers.iter().find(|it| **it != Leftover::AutoVacuum);
         if let Some(later) = &self.later {

@@ -37,7 +37,7 @@ enum Said {
 }
 
 #[derive(Default)]
-pub(super) struct ClientKeys {
+pub(crate) struct ClientKeys {
     said: Said,
     /// The state that other sessions know.
     stored: Said,
@@ -54,14 +54,14 @@ pub(super) struct ClientKeys {
 
 /// A statement that gives a name to a stored table.
 #[derive(Clone, Copy)]
-pub(super) enum Naming {
+pub(crate) enum Naming {
     Create(NameHash),
     CreateIfMissing(NameHash),
     Rename(NameHash),
 }
 
 impl Naming {
-    pub(super) fn of(sql: &str) -> Option<Naming> {
+    pub(crate) fn of(sql: &str) -> Option<Naming> {
         // The longest head is CREATE TABLE IF NOT EXISTS schema . name.
         const HEAD_TOKENS_MAX: usize = 8;
 
@@ -96,7 +96,7 @@ fn concerned_by(sql: &str) -> Option<Doubt> {
 
 impl ClientKeys {
     /// Notes a statement before it runs. `in_transaction`: the client has begun a transaction.
-    pub(super) fn follow(&mut self, sql: &str, in_transaction: bool) {
+    pub(crate) fn follow(&mut self, sql: &str, in_transaction: bool) {
         let setting = pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS);
         let Some(setting) = setting else {
             // A dump of empty tables has an OFF and a transaction, but writes no row.
@@ -126,21 +126,21 @@ impl ClientKeys {
         }
     }
 
-    pub(super) fn note_no_transaction(&mut self) {
+    pub(crate) fn note_no_transaction(&mut self) {
         self.is_rebuilding = false;
     }
 
     /// True once the client has said ON or OFF.
-    pub(super) fn has_spoken(&self) -> bool {
+    pub(crate) fn has_spoken(&self) -> bool {
         self.said != Said::Nothing
     }
 
     /// True if the client's last ON or OFF is meant for its later sessions.
-    pub(super) fn is_lone(&self) -> bool {
+    pub(crate) fn is_lone(&self) -> bool {
         matches!(self.said, Said::UnusedOff | Said::UnusedOn)
     }
 
-    pub(super) fn note_use(&mut self) {
+    pub(crate) fn note_use(&mut self) {
         self.said = match self.said {
             Said::UnusedOff => Said::UsedOff,
             Said::UnusedOn => Said::UsedOn,
@@ -149,7 +149,7 @@ impl ClientKeys {
     }
 
     /// Decides how the user's stored OFF bears on `sql`.
-    pub(super) async fn actions(
+    pub(crate) async fn actions(
         &self,
         client: &Client,
         database: &Arc<Database>,
@@ -181,7 +181,7 @@ impl ClientKeys {
     }
 
     /// Before a table gets a name, stores whether that table is created since a lone OFF.
-    pub(super) async fn note_naming(
+    pub(crate) async fn note_naming(
         &mut self,
         client: &Client,
         database: &Arc<Database>,
@@ -219,7 +219,7 @@ impl ClientKeys {
 
     /// Tells the user's other sessions what the client has said. Fails if that is not stored, and
     /// later sessions would rely on it.
-    pub(super) async fn store(
+    pub(crate) async fn store(
         &mut self,
         client: &Client,
         database: &Arc<Database>,

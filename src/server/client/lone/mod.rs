@@ -1,0 +1,17 @@
+//! The rules for a session that ends with its request, as most do over HTTP and Hrana. Its client
+//! may not know that, and rely on a state that is gone. A statement is *lone* if its session ends
+//! before another statement has used it.
+//!
+//! | file | content |
+//! |---|---|
+//! | `unused` | refuses settings that would end with their request |
+//! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
+//! | `foreign_keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
+//! | `late` | on a socket, fails the next write if a statement turns out lone after its answer |
+//! | `order` | on a socket, lets writes wait for the lone statements before them |
+
+pub(crate) mod counters;
+pub(crate) mod foreign_keys;
+pub(crate) mod late;
+pub(crate) mod order;
+pub(crate) mod unused;
