@@ -29,6 +29,7 @@ pub mod access;
 pub mod backup;
 #[allow(clippy::disallowed_methods, reason = "a command works on the files that its user names")]
 pub mod cli;
+mod console;
 pub mod member;
 pub mod metrics;
 pub mod node;

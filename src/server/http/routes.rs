@@ -73,6 +73,7 @@ fn of_node() -> Rows {
         ("/sessions", vec![get(sessions::list)]),
         ("/console", vec![get(console::page)]),
         ("/console/{file}", vec![get(console::file)]),
+        ("/console/{folder}/{file}", vec![get(console::file)]),
     ]
 }
 

@@ -1,6 +1,4 @@
-//! `/console`: a web page for operators. Its files are in `console/`, and are part of the program.
-//!
-//! *Invariant*: the files hold no data. The page gets all data from the routes that any client uses.
+//! `/console`: serves the files of the [console](crate::console).
 
 use std::sync::Arc;
 
@@ -13,6 +11,7 @@ use hyper::http::header::{
 };
 use hyper::http::{HeaderValue, StatusCode};
 
+use crate::console::{FILES, PAGE};
 use crate::server::context::ConnectionContext;
 use crate::server::http::problem::{Answer, Problem, typed};
 use crate::server::http::router::FinalSlashes;
@@ -25,58 +24,13 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
 /// Keeps the page small, whatever its path is.
 const FINAL_SLASHES_MAX: usize = 8;
 
-macro_rules! files {
-    ($($name:literal),*) => { [$(($name, include_str!(concat!("console/", $name)))),*] };
-}
-
-const FILES: &[(&str, &str)] = &files![
-    "activity.mjs",
-    "api.mjs",
-    "backups.mjs",
-    "cascades.mjs",
-    "changes.mjs",
-    "charts.mjs",
-    "cluster.mjs",
-    "commit.mjs",
-    "completion.mjs",
-    "data.mjs",
-    "dom.mjs",
-    "editor.mjs",
-    "edits.mjs",
-    "events.mjs",
-    "export.mjs",
-    "facets.mjs",
-    "field.mjs",
-    "filters.mjs",
-    "history.mjs",
-    "jsonb.mjs",
-    "main.mjs",
-    "matching.mjs",
-    "paging.mjs",
-    "parameters.mjs",
-    "parents.mjs",
-    "rates.mjs",
-    "rehearsal.mjs",
-    "review.mjs",
-    "row.mjs",
-    "schema.mjs",
-    "shields.mjs",
-    "sql.mjs",
-    "tabs.mjs",
-    "triggers.mjs",
-    "undo.mjs",
-    "values.mjs",
-    "icon.svg",
-    "style.css"
-];
-
 pub(super) async fn page(
     State(context): State<Arc<ConnectionContext>>,
     slashes: Option<Extension<FinalSlashes>>,
 ) -> Answer {
     // The page must know whether to ask for a token before its first request.
     let access = if context.access.rules().is_open() { "open" } else { "users" };
-    let page = include_str!("console/index.html").replace("{access}", access);
+    let page = PAGE.replace("{access}", access);
 
     // The links are relative, because a proxy may have removed a prefix from the path.
     let depth = slashes.map_or(0, |Extension(FinalSlashes(count))| count.min(FINAL_SLASHES_MAX));
@@ -84,10 +38,10 @@ pub(super) async fn page(
     Ok(guarded(typed("text/html; charset=utf-8", page)))
 }
 
-pub(super) async fn file(path: Result<Path<String>, PathRejection>) -> Answer {
+pub(super) async fn file(path: Result<Path<Vec<String>>, PathRejection>) -> Answer {
     let missing =
         || Problem::new(StatusCode::NOT_FOUND, "NO_ROUTE", "the console has no such file");
-    let Path(wanted) = path.map_err(|_| missing())?;
+    let wanted = path.map_err(|_| missing())?.join("/");
     let &(name, text) = FILES.iter().find(|(name, _)| *name == wanted).ok_or_else(missing)?;
 
     let content_type = match name.rsplit('.').next() {

@@ -3,13 +3,13 @@
 import { Problem, json, pause, token } from "./api.mjs";
 import { backups } from "./backups.mjs";
 import { changes } from "./changes.mjs";
-import { cluster } from "./cluster.mjs";
-import { data } from "./data.mjs";
+import { cluster } from "./cluster/cluster.mjs";
+import { data } from "./data/data.mjs";
 import { button, element, failure, form, go, menuLink, note, span } from "./dom.mjs";
-import { editor } from "./editor.mjs";
+import { editor } from "./editor/editor.mjs";
 import { events } from "./events.mjs";
-import { history } from "./history.mjs";
-import { measure } from "./rates.mjs";
+import { history } from "./history/history.mjs";
+import { measure } from "./cluster/rates.mjs";
 import { askOtherTabs, signInEverywhere, signOutEverywhere } from "./tabs.mjs";
 
 /** @type {Map<string, (page: import("./api.mjs").Page) => Promise<void>>} */

@@ -1,13 +1,13 @@
 // Names what else an edit changes, by following the foreign keys that refer to its row.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Values } from "./edits.mjs" */
-/** @import { ForeignKey, Schema, Table } from "./schema.mjs" */
+/** @import { ForeignKey, Schema, Table } from "../schema.mjs" */
 
-import { count } from "./api.mjs";
+import { count } from "../api.mjs";
 import { hasKey } from "./edits.mjs";
-import { joined, quoted, sql, where } from "./sql.mjs";
-import { counted } from "./values.mjs";
+import { joined, quoted, sql, where } from "../sql.mjs";
+import { counted } from "../values.mjs";
 
 /** Foreign keys can form a cycle, so a path is followed only this far. */
 const DEPTH_MAX = 12;

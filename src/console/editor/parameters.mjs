@@ -1,8 +1,8 @@
 // Fields for the named parameters of the SQL in the editor.
 
-import { element, select } from "./dom.mjs";
-import { toJson, tokens } from "./sql.mjs";
-import { readNumber } from "./values.mjs";
+import { element, select } from "../dom.mjs";
+import { toJson, tokens } from "../sql.mjs";
+import { readNumber } from "../values.mjs";
 
 const FIELDS_MAX = 50;
 

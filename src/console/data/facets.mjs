@@ -4,18 +4,18 @@
 // Invariant: no count is asked for before the rows have arrived, and none reads more than a fixed number
 // of matching rows unless the user asks.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Row } from "./paging.mjs" */
-/** @import { Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { count, run } from "./api.mjs";
-import { action, bar, element, fill, go, link, span } from "./dom.mjs";
+import { count, run } from "../api.mjs";
+import { action, bar, element, fill, go, link, span } from "../dom.mjs";
 import { columnOf, conditionsOf, exactFilter, firstPage } from "./filters.mjs";
-import { labelOf } from "./schema.mjs";
-import { integer, quoted, sql, where } from "./sql.mjs";
-import { counted, isShortened, shown } from "./values.mjs";
+import { labelOf } from "../schema.mjs";
+import { integer, quoted, sql, where } from "../sql.mjs";
+import { counted, isShortened, shown } from "../values.mjs";
 
 /** More rows are counted only on request. */
 const COUNTED_MAX = 10_000;

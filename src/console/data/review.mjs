@@ -2,12 +2,12 @@
 //
 // Invariant: the console reports a success only after the node has, and says so if it does not know.
 
-/** @import { Page, Statement } from "./api.mjs" */
+/** @import { Page, Statement } from "../api.mjs" */
 /** @import { Values } from "./edits.mjs" */
-/** @import { Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
+/** @import { Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
 
-import { Problem, Write, run } from "./api.mjs";
+import { Problem, Write, run } from "../api.mjs";
 import { cascades } from "./cascades.mjs";
 import {
   action,
@@ -23,10 +23,10 @@ import {
   reload,
   table as grid,
   warning,
-} from "./dom.mjs";
-import { readSchema } from "./schema.mjs";
-import { joined, quoted, sql } from "./sql.mjs";
-import { counted, difference } from "./values.mjs";
+} from "../dom.mjs";
+import { readSchema } from "../schema.mjs";
+import { joined, quoted, sql } from "../sql.mjs";
+import { counted, difference } from "../values.mjs";
 
 /** Characters of SQL that the dialog shows. */
 const SQL_SHOWN_MAX = 100_000;

@@ -1,21 +1,21 @@
 // Tries an undo without committing it, to find the rows that stand in its way and what triggers would write.
 
-/** @import { Page, Statement } from "./api.mjs" */
-/** @import { Schema, Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
+/** @import { Page, Statement } from "../api.mjs" */
+/** @import { Schema, Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
 /** @import { Write } from "./triggers.mjs" */
 /** @import { Roles, Step } from "./undo.mjs" */
 
-import { Problem, count, run } from "./api.mjs";
-import { bar, element, heading, link, note, span, table as grid, warning } from "./dom.mjs";
-import { hasKey } from "./edits.mjs";
-import { placeOfRows } from "./filters.mjs";
-import { primaryKey } from "./schema.mjs";
+import { Problem, count, run } from "../api.mjs";
+import { bar, element, heading, link, note, span, table as grid, warning } from "../dom.mjs";
+import { hasKey } from "../data/edits.mjs";
+import { placeOfRows } from "../data/filters.mjs";
+import { primaryKey } from "../schema.mjs";
 import { unshielded, withShields } from "./shields.mjs";
-import { integer, joined, literal, quoted, sql, where } from "./sql.mjs";
+import { integer, joined, literal, quoted, sql, where } from "../sql.mjs";
 import { distinctChanges, kindOf, writesAfter } from "./triggers.mjs";
 import { namesOfKey } from "./undo.mjs";
-import { counted, difference, isSame, shown } from "./values.mjs";
+import { counted, difference, isSame, shown } from "../values.mjs";
 
 /** @typedef {Step & { error?: string }} Blocked Without an error, the statement has found no row. */
 

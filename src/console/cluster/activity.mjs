@@ -1,10 +1,10 @@
 // The lists of the page Cluster that need the role admin: who is connected, and what they run.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 
-import { json, pathOf } from "./api.mjs";
-import { action, announce, bar, button, code, dialog, element, heading, note, reload, table } from "./dom.mjs";
-import { counted, duration, figure, size, time } from "./values.mjs";
+import { json, pathOf } from "../api.mjs";
+import { action, announce, bar, button, code, dialog, element, heading, note, reload, table } from "../dom.mjs";
+import { counted, duration, figure, size, time } from "../values.mjs";
 
 /**
  * @typedef {object} Session

@@ -1,7 +1,7 @@
 // The rate and the latency of the leader's statements, from the differences of its metrics. The tab
 // keeps the last minutes, and goes on measuring while the user is on other pages.
 
-import { call, json } from "./api.mjs";
+import { call, json } from "../api.mjs";
 
 export const KEPT_MS = 5 * 60_000;
 export const KINDS = ["read", "write"];

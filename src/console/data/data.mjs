@@ -1,8 +1,8 @@
 // The page Data: the rows of a table or a view.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Row } from "./paging.mjs" */
-/** @import { Column, ForeignKey, Schema, Table } from "./schema.mjs" */
+/** @import { Column, ForeignKey, Schema, Table } from "../schema.mjs" */
 
 import {
   bar,
@@ -17,15 +17,15 @@ import {
   span,
   table as grid,
   tableList,
-} from "./dom.mjs";
-import { openInEditor } from "./editor.mjs";
-import { exportButtons, readWhole } from "./export.mjs";
+} from "../dom.mjs";
+import { openInEditor } from "../editor/editor.mjs";
+import { exportButtons, readWhole } from "../export.mjs";
 import { addRowCounts, facets, total } from "./facets.mjs";
 import { filterBar, firstPage, placeOfRows } from "./filters.mjs";
 import { readPage, valuesOf, wholeQuery } from "./paging.mjs";
 import { addRow, mayEdit, openRow } from "./row.mjs";
-import { labelOf, readColumns, readSchema } from "./schema.mjs";
-import { shown } from "./values.mjs";
+import { labelOf, readColumns, readSchema } from "../schema.mjs";
+import { shown } from "../values.mjs";
 
 /**
  * @param {string} database

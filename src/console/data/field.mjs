@@ -3,12 +3,12 @@
 // Invariant: a field that the user has left alone gives no value. A value that a text field cannot
 // hold exactly is never put into one.
 
-/** @import { Column } from "./schema.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Column } from "../schema.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { element, select } from "./dom.mjs";
-import { toHex } from "./sql.mjs";
-import { isShortened, readNumber, size } from "./values.mjs";
+import { element, select } from "../dom.mjs";
+import { toHex } from "../sql.mjs";
+import { isShortened, readNumber, size } from "../values.mjs";
 
 const TYPES = ["text", "number", "blob", "NULL"];
 

@@ -1,15 +1,15 @@
 // Shows the rows that the rows of an undo will refer to. Another row may have taken a parent's key since
 // the commit. The keys cannot tell that from an edit of the parent, so the user decides.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Commit, TableChange } from "./commit.mjs" */
-/** @import { ForeignKey, Schema } from "./schema.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { ForeignKey, Schema } from "../schema.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { run } from "./api.mjs";
-import { note, table, warning } from "./dom.mjs";
-import { joined, quoted, sql } from "./sql.mjs";
-import { counted, isSame, shown } from "./values.mjs";
+import { run } from "../api.mjs";
+import { note, table, warning } from "../dom.mjs";
+import { joined, quoted, sql } from "../sql.mjs";
+import { counted, isSame, shown } from "../values.mjs";
 
 const KEYS_SHOWN = 20;
 

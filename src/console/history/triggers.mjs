@@ -1,9 +1,9 @@
 // Reads from the definitions of triggers what they may write. Their conditions are not looked at.
 
-/** @import { Schema, Table } from "./schema.mjs" */
+/** @import { Schema, Table } from "../schema.mjs" */
 
-import { folded } from "./schema.mjs";
-import { tokens } from "./sql.mjs";
+import { folded } from "../schema.mjs";
+import { tokens } from "../sql.mjs";
 
 /** @typedef {"INSERT" | "UPDATE" | "DELETE"} Verb */
 /** @typedef {{ table: Table, verb: Verb, columns?: string[] }} Change An update sets `columns`, or else any. */

@@ -1,9 +1,9 @@
 // Offers the names of tables and columns, and SQL's words, while the user types.
 
-/** @import { Table } from "./schema.mjs" */
+/** @import { Table } from "../schema.mjs" */
 
-import { element, span } from "./dom.mjs";
-import { quoted } from "./sql.mjs";
+import { element, span } from "../dom.mjs";
+import { quoted } from "../sql.mjs";
 
 const OFFERS_MAX = 8;
 

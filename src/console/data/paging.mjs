@@ -1,15 +1,15 @@
 // Reads one page of a table. A page begins after the last row of the page before it, so SQLite
 // seeks in the table or an index, and never counts off the earlier rows. Only a view needs OFFSET.
 
-/** @import { Page } from "./api.mjs" */
-/** @import { Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Page } from "../api.mjs" */
+/** @import { Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { run } from "./api.mjs";
+import { run } from "../api.mjs";
 import { columnOf, conditionsOf, firstPage } from "./filters.mjs";
-import { integer, joined, quoted, sql, where } from "./sql.mjs";
-import { isShortened } from "./values.mjs";
+import { integer, joined, quoted, sql, where } from "../sql.mjs";
+import { isShortened } from "../values.mjs";
 
 const PAGE_ROWS = 50;
 

@@ -7,18 +7,18 @@
 // Invariant: each statement changes one row, and overwrites no later change. No foreign key acts.
 
 /** @import { Commit, RowChange, TableChange } from "./commit.mjs" */
-/** @import { Values } from "./edits.mjs" */
-/** @import { Schema, Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
+/** @import { Values } from "../data/edits.mjs" */
+/** @import { Schema, Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
 /** @import { Change, Setting, Verb, Write } from "./triggers.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { acts } from "./cascades.mjs";
-import { deletion, insertion, update } from "./edits.mjs";
-import { primaryKey } from "./schema.mjs";
-import { joined, quoted, sql } from "./sql.mjs";
+import { acts } from "../data/cascades.mjs";
+import { deletion, insertion, update } from "../data/edits.mjs";
+import { primaryKey } from "../schema.mjs";
+import { joined, quoted, sql } from "../sql.mjs";
 import { writesAfter } from "./triggers.mjs";
-import { isSame } from "./values.mjs";
+import { isSame } from "../values.mjs";
 
 /**
  * One statement of an undo. `expected` has the key of its row, and the values that the row must still have.

@@ -2,12 +2,12 @@
 //
 // Invariant: a shield is a temporary trigger, and ends within the undo's transaction.
 
-/** @import { Schema } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
+/** @import { Schema } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
 /** @import { Change, Write } from "./triggers.mjs" */
 /** @import { Roles, Step } from "./undo.mjs" */
 
-import { quoted, sql } from "./sql.mjs";
+import { quoted, sql } from "../sql.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 
 /** This table names the kind of write that the undo itself is making. */

@@ -1,20 +1,20 @@
 // The dialog of one row: its values, the rows that refer to it, and the start of an edit.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Values } from "./edits.mjs" */
 /** @import { Row } from "./paging.mjs" */
-/** @import { Schema, Table } from "./schema.mjs" */
+/** @import { Schema, Table } from "../schema.mjs" */
 
-import { run } from "./api.mjs";
-import { action, bar, dialog, element, fill, link, span, table as grid } from "./dom.mjs";
+import { run } from "../api.mjs";
+import { action, bar, dialog, element, fill, link, span, table as grid } from "../dom.mjs";
 import { deletion, hasKey, insertion, update } from "./edits.mjs";
 import { field } from "./field.mjs";
 import { placeOfRows } from "./filters.mjs";
 import { selectRows, toRow, valuesOf } from "./paging.mjs";
 import { review } from "./review.mjs";
-import { primaryKey } from "./schema.mjs";
-import { integer, joined, quoted, sql, where } from "./sql.mjs";
-import { isSame, isShortened, shown } from "./values.mjs";
+import { primaryKey } from "../schema.mjs";
+import { integer, joined, quoted, sql, where } from "../sql.mjs";
+import { isSame, isShortened, shown } from "../values.mjs";
 
 /** An edit checks a longer value by its hash. */
 const COMPARED_BYTES_MAX = 200;

@@ -1,19 +1,19 @@
 // One commit of the history: its rows before and after, and the ways to undo it.
 
-/** @import { Page } from "./api.mjs" */
-/** @import { Schema } from "./schema.mjs" */
+/** @import { Page } from "../api.mjs" */
+/** @import { Schema } from "../schema.mjs" */
 /** @import { Part, Roles, Step } from "./undo.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { json, pathOf } from "./api.mjs";
-import { bar, button, dialog, element, fill, heading, note, span, table, warning } from "./dom.mjs";
+import { json, pathOf } from "../api.mjs";
+import { bar, button, dialog, element, fill, heading, note, span, table, warning } from "../dom.mjs";
 import { presentParents } from "./parents.mjs";
 import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
-import { commitButton, sqlText } from "./review.mjs";
-import { readSchema } from "./schema.mjs";
+import { commitButton, sqlText } from "../data/review.mjs";
+import { readSchema } from "../schema.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 import { countersOf, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
-import { counted, difference, time } from "./values.mjs";
+import { counted, difference, time } from "../values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
 /** @typedef {{ inserted: number, updated: number, deleted: number }} Counts */

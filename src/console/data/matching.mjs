@@ -1,12 +1,12 @@
 // The conditions for what a user types: comparisons, days, and words in any case.
 
-/** @import { Column, Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Column, Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { holdsText, namingColumns } from "./schema.mjs";
-import { integer, joined, quoted, sql } from "./sql.mjs";
-import { readNumber } from "./values.mjs";
+import { holdsText, namingColumns } from "../schema.mjs";
+import { integer, joined, quoted, sql } from "../sql.mjs";
+import { readNumber } from "../values.mjs";
 
 /** What a user may mean as a number, such as 1,5 or $3. */
 const ODD_NUMBER = /^\s*[-+\p{Sc}]*\d[\d.,\s\p{Sc}%]*$/u;

@@ -1,9 +1,9 @@
 // The page History: the commits in the archive of a database, and what can be restored.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 /** @import { Commit, Listing } from "./commit.mjs" */
 
-import { json, pathOf } from "./api.mjs";
+import { json, pathOf } from "../api.mjs";
 import { commit, countsOf, restoreAdvice } from "./commit.mjs";
 import {
   bar,
@@ -20,9 +20,9 @@ import {
   span,
   table,
   warning,
-} from "./dom.mjs";
-import { readSchema } from "./schema.mjs";
-import { figure, time } from "./values.mjs";
+} from "../dom.mjs";
+import { readSchema } from "../schema.mjs";
+import { figure, time } from "../values.mjs";
 
 /** @typedef {{ first_version: number, first_ms: number, last_version: number, last_ms: number, end: string, line: string }} Span */
 /** @typedef {{ version: number, time_ms: number, pages: number, changes_schema: boolean, line: string, sql: string | null, tables: string[] | null }} Notable */

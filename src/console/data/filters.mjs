@@ -1,13 +1,13 @@
 // The filters and the search of the page Data. They live in the URL, as data and never as SQL.
 
-/** @import { Page } from "./api.mjs" */
-/** @import { Column, Table } from "./schema.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Page } from "../api.mjs" */
+/** @import { Column, Table } from "../schema.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { bar, button, element, form, go, link, select } from "./dom.mjs";
+import { bar, button, element, form, go, link, select } from "../dom.mjs";
 import { OPERATOR_NAMES, condition, takesDay, takesValue, wordConditions } from "./matching.mjs";
-import { literal, quoted, sql } from "./sql.mjs";
-import { isShortened } from "./values.mjs";
+import { literal, quoted, sql } from "../sql.mjs";
+import { isShortened } from "../values.mjs";
 
 /** @typedef {[column: string, operator: string, value: Value]} Filter */
 

@@ -2,9 +2,9 @@
 
 /** @import { Sample } from "./rates.mjs" */
 
-import { element, span } from "./dom.mjs";
+import { element, span } from "../dom.mjs";
 import { GAP_MS, KEPT_MS, KINDS, samples } from "./rates.mjs";
-import { rounded } from "./values.mjs";
+import { rounded } from "../values.mjs";
 
 /**
  * @param {string} tag

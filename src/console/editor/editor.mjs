@@ -1,9 +1,9 @@
 // The page SQL: runs the user's statements as one transaction, and shows the result of each.
 
-/** @import { Page, Result } from "./api.mjs" */
-/** @import { Table } from "./schema.mjs" */
+/** @import { Page, Result } from "../api.mjs" */
+/** @import { Table } from "../schema.mjs" */
 
-import { Problem, mayHaveRun, randomKey, run } from "./api.mjs";
+import { Problem, mayHaveRun, randomKey, run } from "../api.mjs";
 import { insert, withCompletion, written } from "./completion.mjs";
 import {
   announce,
@@ -20,12 +20,12 @@ import {
   span,
   table,
   tableList,
-} from "./dom.mjs";
-import { exportButtons, readWhole } from "./export.mjs";
+} from "../dom.mjs";
+import { exportButtons, readWhole } from "../export.mjs";
 import { Parameters } from "./parameters.mjs";
-import { readSchema } from "./schema.mjs";
-import { Sql, sql, tokens } from "./sql.mjs";
-import { counted, duration, isShortened, shown } from "./values.mjs";
+import { readSchema } from "../schema.mjs";
+import { Sql, sql, tokens } from "../sql.mjs";
+import { counted, duration, isShortened, shown } from "../values.mjs";
 
 const LIMITS = { row_limit: 1000, value_limit: 2000 };
 

@@ -1,13 +1,13 @@
 // The page Cluster. Its overview has the members, the leader's rates and the databases.
 
-/** @import { Page } from "./api.mjs" */
+/** @import { Page } from "../api.mjs" */
 
 import { sessions, slow, statements, users } from "./activity.mjs";
-import { OLD_LEADER, Problem, json, pause } from "./api.mjs";
+import { OLD_LEADER, Problem, json, pause } from "../api.mjs";
 import { charts } from "./charts.mjs";
-import { bar, button, element, failure, heading, link, menuLink, note, span, table, warning } from "./dom.mjs";
+import { bar, button, element, failure, heading, link, menuLink, note, span, table, warning } from "../dom.mjs";
 import { measure } from "./rates.mjs";
-import { figure, size } from "./values.mjs";
+import { figure, size } from "../values.mjs";
 
 /**
  * @typedef {object} Member

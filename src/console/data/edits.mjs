@@ -2,12 +2,12 @@
 //
 // Invariant: an UPDATE or a DELETE finds its row only while that row has all the expected values.
 
-/** @import { Table } from "./schema.mjs" */
-/** @import { Sql } from "./sql.mjs" */
-/** @import { Value } from "./values.mjs" */
+/** @import { Table } from "../schema.mjs" */
+/** @import { Sql } from "../sql.mjs" */
+/** @import { Value } from "../values.mjs" */
 
-import { joined, quoted, sql, where } from "./sql.mjs";
-import { isShortened } from "./values.mjs";
+import { joined, quoted, sql, where } from "../sql.mjs";
+import { isShortened } from "../values.mjs";
 
 /** @typedef {Map<string, Value>} Values */
 /** @typedef {{ values: Values, hashes?: Map<string, string> }} Expected `hashes` stand for the large values. */
