@@ -19,7 +19,7 @@ pub use admin::schema::SchemaReporter;
 pub use client::records::SessionRecords;
 pub use context::ConnectionContext;
 #[doc(hidden)]
-pub use http::attempt::rewrite_attempt;
+pub use http::relay::attempt::rewrite_attempt;
 pub use net::closings::Closings;
 pub(crate) use net::listen::Callers;
 pub use net::listen::{Listener, Listeners, serve};

@@ -31,10 +31,10 @@ use quire_client::wire::{Value, ValueRef};
 use quire_schema::vector_index::CreateIndex;
 use quire_store::pages::PagesError;
 
-mod answer_hash;
 mod batch;
 mod changes;
 mod commit_veto;
+mod concurrent;
 mod counters;
 mod cursor;
 mod erasure;
@@ -42,17 +42,12 @@ mod error;
 pub(crate) mod foreign_keys;
 mod imported;
 mod migration;
-mod numbering;
 mod once;
 mod open;
-mod order;
 mod ran;
-mod replay;
 mod rows;
 mod schema;
 pub(crate) mod statistics;
-mod targets;
-mod transcript;
 mod whole;
 mod writes;
 
@@ -66,21 +61,21 @@ use super::temp::TempSpace;
 use super::{pragma, tokens, vfs};
 use changes::Recorder;
 use commit_veto::CommitVeto;
+use concurrent::targets::Numbering;
+use concurrent::transcript::Transcriber;
 use counters::SeededCounters;
 use cursor::Cursor;
 use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, tell_columns};
-use targets::Numbering;
-use transcript::Transcriber;
 
 pub use batch::BatchStatement;
 pub use changes::CHANGES_TABLES;
+pub(crate) use concurrent::replay::{OtherWriters, Replayed};
 pub use error::SqlError;
 pub use imported::AllRows;
 pub(crate) use once::ID_TABLES;
 pub use once::{Request, RequestClock, Retention};
 pub use ran::{Counters, Ran, Surplus};
-pub(crate) use replay::{OtherWriters, Replayed};
 pub use rows::{Column, Columns, Delivery, RowSink};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use super::tokens::quoted;
 const ROWID_NAMES: [&str; 3] = ["rowid", "_rowid_", "oid"];
 
 /// The columns of a table that has rowids.
-pub(super) struct Layout {
+pub(crate) struct Layout {
     /// Each name, and true unless the column is generated.
     pub columns: Vec<(String, bool)>,
     /// The INTEGER PRIMARY KEY.

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use quire_base::planted::{Bug, planted};
 use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 
-use super::loaded::LoadedPages;
+use super::concurrent::loaded::LoadedPages;
 
 /// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
 const SCHEMA_COOKIE_OFFSET: usize = 40;

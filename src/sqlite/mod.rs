@@ -14,29 +14,25 @@ pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused
 /// Prefix of the statements that the node itself runs.
 const MARK: &str = "/* quire */";
 
+mod concurrent;
 pub mod connection;
-mod footprint;
 pub(crate) mod functions;
 mod guard;
 mod heap;
 mod inputs;
-mod insert;
 pub(crate) mod json;
 mod layout;
 pub(crate) mod link;
-mod loaded;
 pub(crate) mod pragma;
 pub(crate) mod preupdate;
 mod program;
 mod query;
-mod recent;
-mod reporter;
-mod rowids;
 mod stop;
 mod stored;
 mod temp;
 mod vfs;
 
+pub(crate) use concurrent::rowids::{Counting, Rowids};
 pub use connection::{
     AllRows, BatchStatement, CHANGES_TABLES, Columns, Connection, ConnectionOptions, Delivery, Ran,
     Request, RequestClock, Retention, RowSink, SqlError, Surplus,
@@ -47,7 +43,6 @@ pub use heap::fail_allocation;
 pub use link::{Published, Seen, View};
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
-pub(crate) use rowids::{Counting, Rowids};
 pub use stop::{Cancel, TimeLimit};
 pub use stored::Stored;
 pub use temp::TempSpace;

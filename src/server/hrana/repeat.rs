@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::server::http::repeat::{Needs, Repeat};
+use crate::server::http::relay::repeat::{Needs, Repeat};
 use quire_base::sql;
 
 use super::dialect::AlterColumn;

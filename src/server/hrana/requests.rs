@@ -13,12 +13,12 @@ use super::messages::{Cursor, Pipeline, RequestKind, Single};
 use super::repeat;
 use super::run::{self, Run};
 use super::streams::{Baton, Stream, StreamEnd, Streams};
-use crate::server::http::forward::Unanswered;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
     Answer, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
 };
-use crate::server::http::repeat::Repeat;
+use crate::server::http::relay::forward::Unanswered;
+use crate::server::http::relay::repeat::Repeat;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use quire_base::sql::{self, Control};

@@ -8,8 +8,7 @@
 //! | `options` | options of a URL: flags, and those that must not be ignored |
 //! | `origins` | requests of web pages |
 //! | `generations` | which pages a replica of libSQL lacks |
-//! | `forward` | a follower passes a request on to the leader |
-//! | `repeat`, `attempt` | which requests a follower may send again, and how they run only once |
+//! | `relay` | a follower passes a request on to the leader, and may send it again |
 //! | `problem` | errors as answers |
 //! | `output` | an answer that is sent while it is made |
 //! | `unchunked` | gives such an answer a length, for HTTP/1.0 |
@@ -22,16 +21,14 @@
 //! statement writes, it lists several results, it is one page of events or commits, or the client
 //! speaks HTTP/1.0.
 
-pub(super) mod attempt;
 mod database;
-pub(super) mod forward;
 mod generations;
 mod once;
 mod options;
 mod origins;
 pub(super) mod output;
 pub(super) mod problem;
-pub(super) mod repeat;
+pub(super) mod relay;
 pub(super) mod request;
 mod router;
 mod routes;
@@ -229,7 +226,9 @@ fn builder(origin: Origin) -> Builder<TokioExecutor> {
     http2.initial_stream_window_size(WINDOW_BYTES);
     if origin == Origin::Member {
         // One connection carries the requests of all clients of a follower.
-        http2.max_concurrent_streams(None).initial_connection_window_size(forward::WINDOW_BYTES);
+        http2
+            .max_concurrent_streams(None)
+            .initial_connection_window_size(relay::forward::WINDOW_BYTES);
         http2.max_pending_accept_reset_streams(usize::MAX);
     } else {
         http2.max_concurrent_streams(REQUESTS_MAX).initial_connection_window_size(WINDOW_BYTES);

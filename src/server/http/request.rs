@@ -42,12 +42,12 @@ use crate::server::net::sockets::ConnectionPermit;
 use quire_base::memory::Held;
 use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
 
-use super::attempt::RunningAttempt;
-use super::forward::Forwarder;
 use super::generations::Generations;
 use super::options::{self, Options};
 use super::origins;
 use super::problem::Problem;
+use super::relay::attempt::RunningAttempt;
+use super::relay::forward::Forwarder;
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
 const CALLER_HEADER: &str = "quire-caller";

@@ -18,9 +18,9 @@ use crate::sqlite::{BatchStatement, Cancel, Ran, RowSink, SqlError, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{DatabaseName, Permission};
 
-use super::attempt::runner::AttemptRunner;
 use super::output::Output;
 use super::problem::Problem;
+use super::relay::attempt::runner::AttemptRunner;
 use super::request::HttpRequest;
 use super::sink::{Excerpt, JsonSink, RowForm};
 use super::value_sink::ValueSink;

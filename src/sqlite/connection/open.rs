@@ -17,9 +17,9 @@ use super::super::stop::{STEPS_BETWEEN_CHECKS, Stop};
 use super::super::{functions, inputs, vfs};
 use super::changes::Recorder;
 use super::commit_veto::CommitVeto;
+use super::concurrent::targets::Numbering;
+use super::concurrent::transcript::Transcriber;
 use super::statistics::Statistics;
-use super::targets::Numbering;
-use super::transcript::Transcriber;
 use super::{Connection, ConnectionOptions, SqlError, with_cause};
 
 /// Limit of the prepared statements that a connection caches for the node's internal SQL. Clients'

@@ -16,11 +16,11 @@ use futures::future::BoxFuture;
 
 use quire_base::{DatabaseId, millis};
 
+use super::choosing::succession::Succession;
 use super::facts::Facts;
 use super::forks;
 use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
-use super::succession::Succession;
 use crate::place::{Place, PlaceError};
 
 /// No database can have this name, so backups may use the same prefix.

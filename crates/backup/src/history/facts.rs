@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
+use super::choosing::succession::Predecessor;
 use super::directory::ROOT;
-use super::succession::Predecessor;
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;

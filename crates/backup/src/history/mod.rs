@@ -11,69 +11,51 @@
 //! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
 //! | `forks` | tells a run that repeats commits from one with another history |
 //! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
-//! | `copies` | tells apart the copies of a cluster, after a fork |
-//! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
-//! | `survey` | reads the lines and the facts of a whole place |
-//! | `lineage` | which line followed which, and what tells lines apart |
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
 //! | `details` | replays commits, to find their SQL, their tables and their rows |
-//! | `readings` | finds all versions that a time may mean |
-//! | `choice` | picks the one that an operator means |
-//! | `clusters`, `plan` | do the same for a whole cluster, and for each of its databases |
-//! | `unclear` | the error if the operator must choose |
+//! | `choosing` | finds the versions that an operator means |
 //! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //!
 //! *Invariant*: a file never changes. It is removed only after another one has its commits, or
 //! after they have left the time that is kept.
 
-mod choice;
-mod clusters;
+mod choosing;
 mod condition;
-mod copies;
 mod details;
 mod directory;
 mod facts;
 mod forks;
-mod lineage;
 mod name;
-mod plan;
-mod readings;
 mod rebuild;
 mod segment;
-mod succession;
 mod summary;
-mod survey;
 #[cfg(test)]
 mod tests;
-mod unclear;
 mod writer;
 
-pub use choice::{AsOf, choose};
+pub use choosing::choice::{AsOf, choose};
+pub use choosing::readings::Choice;
+pub use choosing::survey::lines_of;
 pub use directory::{Directory, End, Line, check_mark, directory_of, mark};
 pub use name::{Link, began_ms};
-pub use readings::Choice;
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};
 pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
-pub use survey::lines_of;
 pub use writer::{Run, Writer};
 
 #[doc(hidden)]
-pub use {
-    choice::{Wanted, select},
-    condition::{Condition, Witness, check_storage},
-    details::walk::{Step, Walk, version_near},
-    details::{REPLAYED_BYTES_MAX, add_details},
-    directory::renew_mark,
-    facts::Leader,
-    facts::{Ancestor, Facts, Known, Origin},
-    plan::{Lack, Missing, Plan, Scope, plan, plan_some},
-    rebuild::lacks_start,
-    segment::PageUse,
-    succession::{Claim, Predecessor, successors},
-    summary::{Notable, Report, report},
-    survey::Survey,
-    unclear::{Alternative, Unclear},
-};
+pub use choosing::choice::{Wanted, select};
+pub use choosing::plan::{Lack, Missing, Plan, Scope, plan, plan_some};
+pub use choosing::succession::{Claim, Predecessor, successors};
+pub use choosing::survey::Survey;
+pub use choosing::unclear::{Alternative, Unclear};
+pub use condition::{Condition, Witness, check_storage};
+pub use details::walk::{Step, Walk, version_near};
+pub use details::{REPLAYED_BYTES_MAX, add_details};
+pub use directory::renew_mark;
+pub use facts::{Ancestor, Facts, Known, Leader, Origin};
+pub use rebuild::lacks_start;
+pub use segment::PageUse;
+pub use summary::{Notable, Report, report};

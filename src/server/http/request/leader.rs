@@ -16,15 +16,15 @@ use hyper::http::header::{ACCEPT, CONTENT_TYPE};
 use hyper::http::{HeaderValue, Method, Request};
 use tokio::time::Instant;
 
-use crate::server::http::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
-use crate::server::http::forward::{Link, Recipient, Unanswered};
 use crate::server::http::once::{self, Key, POSITION_HEADER, Position};
 use crate::server::http::options::check_no_body;
 use crate::server::http::output::{Output, PIECE_BYTES, respond};
 use crate::server::http::problem::{
     Answer, CODE_HEADER, JSON, KEY_FORGOTTEN, NOT_LEADER, OUTCOME_UNKNOWN, Problem,
 };
-use crate::server::http::repeat::Repeat;
+use crate::server::http::relay::attempt::{ATTEMPT_HEADER, Attempt, RunningAttempt};
+use crate::server::http::relay::forward::{Link, Recipient, Unanswered};
+use crate::server::http::relay::repeat::Repeat;
 use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 

@@ -20,7 +20,7 @@ use crate::server::client::{ClientError, SessionOptions};
 use crate::server::http::once::{self, Key, POSITION_HEADER, reused};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, Problem};
-use crate::server::http::repeat::Repeat;
+use crate::server::http::relay::repeat::Repeat;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{JsonSession, changes};

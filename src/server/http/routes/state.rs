@@ -17,9 +17,10 @@ use crate::member::{Concern, Member};
 use crate::metrics::{Gauge, Series, series};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
+use crate::server::http::options;
 use crate::server::http::problem::{Answer, JSON, json, typed};
+use crate::server::http::relay::forward;
 use crate::server::http::request::{Arrival, HttpRequest};
-use crate::server::http::{forward, options};
 use crate::server::net::accepted::Origin;
 use quire_base::{NodeId, Permission, ReadLevel, address};
 

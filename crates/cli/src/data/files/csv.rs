@@ -1,4 +1,22 @@
 //! The two passes over a CSV file.
+//!
+//! | file | content |
+//! |---|---|
+//! | `records` | the records of a CSV file |
+//! | `layout` | finds its separator, title and header |
+//! | `header` | which field fills which column |
+//! | `table` | the rows of data in a CSV file |
+//! | `skipped` | the lines that `--skip-first` and `--skip-last` leave out |
+//! | `totals` | notices a last row of totals |
+//! | `types` | finds the type and the decimal mark of a CSV column |
+
+mod header;
+pub(super) mod layout;
+pub(super) mod records;
+mod skipped;
+mod table;
+mod totals;
+mod types;
 
 use std::io::BufRead;
 
@@ -8,15 +26,15 @@ use quire_client::Value;
 
 use super::column::{Column, Kind};
 use super::dialects::has_only_escapes;
-use super::doubts::{PointHints, Watch};
 use super::field::{self, Reading};
-use super::header::Header;
 use super::plan::{Emit, Open, Options, Plan};
-use super::records::Record;
 use super::remarks::{Remark, Remarks};
-use super::spelling::{self, Decimal};
-use super::table::CsvFile;
-use super::types::{Finds, Seen};
+use super::values::doubts::{PointHints, Watch};
+use super::values::spelling::{self, Decimal};
+use header::Header;
+use records::Record;
+use table::CsvFile;
+use types::{Finds, Seen};
 
 /// Makes the first pass. `table` is empty for a new table.
 pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Plan> {

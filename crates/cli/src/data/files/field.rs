@@ -19,11 +19,11 @@ use quire_client::Value;
 use quire_client::wire::ValueRef;
 
 use super::column::{Column, Kind};
-use super::layout::{SEPARATORS, is_data};
+use super::csv::layout::{SEPARATORS, is_data};
 use super::plan::Options;
 use super::remarks::Remark;
-use super::spelling::{self, Amount, Decimal, Number, Plain};
-use super::{booleans, dates};
+use super::values::spelling::{self, Amount, Decimal, Number, Plain};
+use super::values::{booleans, dates};
 
 pub(super) const NULL: &str = "\\N";
 

@@ -15,14 +15,15 @@ use base64::prelude::*;
 use quire_client::Value;
 use quire_client::wire::ValueRef;
 
-use super::booleans;
 use super::column::{self, COLUMNS_MAX, Column, Finder, Kind};
-use super::doubts::{Digits, PointHints, Watch};
+use super::field;
 use super::objects::{LABELS, Surroundings, scan};
 use super::plan::{Emit, Open, Options, Plan};
 use super::remarks::{Remark, Remarks, excerpt};
-use super::spelling::Plain;
-use super::{dates, field};
+use super::values::booleans;
+use super::values::dates;
+use super::values::doubts::{Digits, PointHints, Watch};
+use super::values::spelling::Plain;
 
 /// What the first pass has seen of one column.
 #[derive(Default)]

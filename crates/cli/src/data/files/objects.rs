@@ -13,9 +13,9 @@ use serde_json::value::RawValue;
 
 use quire_text::Line;
 
+use super::csv::records::ROW_BYTES_MAX;
 use super::dialects::json_without_nan;
 use super::plan::Options;
-use super::records::ROW_BYTES_MAX;
 use super::remarks::excerpt;
 
 type Entry = (String, Box<RawValue>);

@@ -7,11 +7,11 @@ use anyhow::{Result, bail, ensure};
 use quire_client::Value;
 use quire_text::Encoding;
 
-use super::booleans::Booleans;
 use super::column::{Column, Finder, Kind};
-use super::dates::SPREADSHEET;
 use super::remarks::{Remark, Remarks, excerpt};
-use super::spelling::Decimal;
+use super::values::booleans::Booleans;
+use super::values::dates::SPREADSHEET;
+use super::values::spelling::Decimal;
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Reading the file")]

@@ -10,7 +10,7 @@ use clap::ValueEnum;
 use crate::process::shell_word;
 
 use super::column::Column;
-use super::cures::Cures;
+use super::values::cures::Cures;
 
 /// Most columns that one line names.
 const NAMED_MAX: usize = 5;

@@ -15,7 +15,7 @@ use quire_base::sql::{Piece, Verb};
 use crate::data::files::column::{Column, Kind};
 use crate::data::files::field;
 use crate::data::files::remarks::{Remark, Remarks};
-use crate::data::files::spelling::{self, Amount};
+use crate::data::files::values::spelling::{self, Amount};
 
 pub(super) struct Literals {
     is_mysql: bool,

@@ -1,0 +1,198 @@
+//! Finds the cluster that an operator means, among those that have written to one place.
+//!
+//! *Invariant*: a cluster is chosen only if it rules out all others that the operator may mean.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use anyhow::{Result, bail, ensure};
+
+use super::choice::{AsOf, named};
+use super::lineage::{last_lines, show_cluster};
+use super::plan::Scope;
+use super::survey::Survey;
+use super::unclear::{Alternative, Unclear};
+use crate::history::directory::Line;
+use crate::history::facts::Facts;
+use crate::history::summary::show_time;
+
+/// Names of databases that describe a cluster.
+const NAMES_MAX: usize = 5;
+
+/// Returns the cluster, if `word` is the name of a copy.
+fn cluster_of_copy(word: &str) -> Option<&str> {
+    word.split_once("-copy-").map(|(cluster, _)| cluster)
+}
+
+impl Survey {
+    pub(super) fn facts_of(&self, cluster: &str) -> Option<&Facts> {
+        self.facts.get(cluster).map(|it| &**it)
+    }
+
+    pub(super) fn lines_in(&self, cluster: &str) -> Vec<&Line> {
+        self.lines.iter().filter(|line| line.cluster() == cluster).collect()
+    }
+
+    /// Also returns a cluster that has lost all files but its facts.
+    fn clusters(&self) -> BTreeSet<&str> {
+        let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
+        let has_databases = |facts: &Facts| facts.databases.iter().any(|it| it.until_ms.is_none());
+        let listed = self.facts.iter().filter(|(_, facts)| has_databases(facts));
+        let listed = listed.map(|(cluster, _)| cluster.as_str());
+        self.lines.iter().map(Line::cluster).chain(unread).chain(listed).collect()
+    }
+
+    /// Says what tells a cluster from others.
+    pub fn describe_cluster(&self, cluster: &str) -> String {
+        let title = show_cluster(cluster, self.facts_of(cluster));
+        let lines = self.lines_in(cluster);
+        let Some(first_ms) = lines.iter().map(|it| it.first_ms()).min() else {
+            return format!("{title}: its files are lost");
+        };
+        let end_ms = lines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
+        let bytes: u64 = lines.iter().map(|it| it.bytes()).sum();
+
+        let mut living = last_lines(&lines);
+        living.retain(|it| !it.is_dropped() && !it.database().starts_with('_'));
+        let version = |it: &&Line| format!("{} at version {}", it.database(), it.last_version());
+        let mut names: Vec<String> = living.iter().take(NAMES_MAX).map(version).collect();
+        if living.len() > NAMES_MAX || living.is_empty() {
+            names.push(format!("{} databases in all", living.len()));
+        }
+        format!(
+            "{title}: {} to {}, {} KiB of files; {}",
+            show_time(first_ms),
+            show_time(end_ms),
+            bytes.div_ceil(1024),
+            names.join(", ")
+        )
+    }
+
+    /// True when `other` is no reading of `as_of`, because `cluster` was recovered from it, or it
+    /// from `cluster`.
+    fn rules_out(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
+        let recovery_ms = |new: &str, old: &str| {
+            let mut ancestors = self.facts_of(new)?.recovered_from.iter();
+            ancestors.find(|it| it.cluster == old).map(|it| it.until_ms)
+        };
+        let others = self.lines_in(other);
+
+        if let Some(until_ms) = recovery_ms(cluster, other) {
+            // A database may have gone on, and been dropped, between two recoveries.
+            let is_own = |it: &&Line| {
+                it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
+            };
+            let own: Vec<&Line> = self.lines.iter().filter(is_own).collect();
+            let is_continued = |old: &&Line| {
+                old.is_dropped() || own.iter().any(|new| new.id() == old.id() && new.follows(old))
+            };
+            return match as_of {
+                AsOf::Time(ms) => until_ms <= ms && others.iter().all(|it| it.latest_ms() <= ms),
+                _ => last_lines(&others).iter().all(is_continued),
+            };
+        }
+        match (recovery_ms(other, cluster), as_of) {
+            (Some(recovery_ms), AsOf::Time(ms)) => {
+                let mut pieces = others.iter().flat_map(|it| &it.pieces);
+                ms < recovery_ms && pieces.all(|it| ms < it.file.name.earliest_ms)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns the lines that the values of `--line` name.
+    pub(super) fn asked_lines(&self, words: &[String]) -> Result<Vec<&Line>> {
+        let everything: Vec<&Line> = self.lines.iter().collect();
+        let mut asked = Vec::new();
+        for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
+            let lines = named(&everything, word);
+            ensure!(!lines.is_empty(), "there is no line {word}: see `quire history`");
+            asked.extend(lines);
+        }
+        Ok(asked)
+    }
+
+    pub(super) fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Line]) -> Result<String> {
+        let of_copy = scope.lines.iter().find_map(|word| cluster_of_copy(word));
+        let cluster = self.choose_cluster(scope, scope.from_cluster.or(of_copy), asked)?;
+        ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
+        Ok(cluster)
+    }
+
+    /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
+    /// survey of [`Survey::read_copy`].
+    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Facts>>> {
+        let cluster = self.cluster_for(scope, &self.asked_lines(scope.lines)?)?;
+        let copy = self.choose_copy(&cluster, scope.lines)?;
+        let names_copy = scope.lines.iter().any(|word| cluster_of_copy(word).is_some());
+        ensure!(copy.is_some() || !names_copy, "the cluster has no fork here: leave out --line");
+        Ok(copy)
+    }
+
+    /// True when `word` is the id or the name of `cluster`, or the name of a cluster that it may
+    /// have replaced. After a second loss, the name alone would choose the state of the first loss.
+    fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
+        let Some(facts) = self.facts_of(cluster) else { return word == cluster };
+        let has_begun = match scope.as_of {
+            AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
+            AsOf::Latest | AsOf::Version(_) => true,
+        };
+        let is_successor = has_begun
+            && !self.awaits_data(cluster, scope)
+            && self.facts.values().any(|named| facts.may_stand_for(word, named));
+
+        word == cluster || facts.name.as_deref() == Some(word) || is_successor
+    }
+
+    /// True for the running cluster, while no client has written to it.
+    fn awaits_data(&self, cluster: &str, scope: &Scope<'_>) -> bool {
+        scope.own == Some(cluster) && !self.lines_in(cluster).iter().any(|it| it.was_written())
+    }
+
+    /// Of a cluster and its successor, leaves the one that is meant.
+    fn follow_successions(&self, possible: &mut Vec<&str>, scope: &Scope<'_>) {
+        // A restore that was interrupted after it had turned on the archives is still the old one's.
+        let all = possible.clone();
+        possible.retain(|cluster| {
+            let is_successor = all.iter().any(|it| self.succeeded_ms(it, cluster).is_some());
+            !(scope.may_continue && is_successor && self.awaits_data(cluster, scope))
+        });
+
+        let all = possible.clone();
+        possible.retain(|it| !all.iter().any(|other| self.yields_to(it, other, scope.as_of)));
+    }
+
+    fn choose_cluster(
+        &self,
+        scope: &Scope<'_>,
+        asked: Option<&str>,
+        lines: &[&Line],
+    ) -> Result<String> {
+        let as_of = scope.as_of;
+        let all = self.clusters();
+        ensure!(!all.is_empty(), "there is no archive");
+        let is_asked = |cluster: &&str| {
+            asked.is_none_or(|asked| self.may_mean(asked, cluster, scope))
+                && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
+        };
+        let mut possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
+        self.follow_successions(&mut possible, scope);
+
+        let is_only = |cluster: &&&str| {
+            possible.iter().all(|other| other == *cluster || self.rules_out(cluster, other, as_of))
+        };
+        if let Some(cluster) = possible.iter().find(is_only) {
+            return Ok((*cluster).to_owned());
+        }
+
+        let (why, listed) = if possible.is_empty() {
+            ("there is no archive of such a cluster", Vec::from_iter(all))
+        } else if asked.is_some() {
+            ("there are archives of several clusters that this name may mean", possible)
+        } else {
+            ("there are archives of several clusters", possible)
+        };
+        let option = |it: &&str| Alternative::of_cluster(it, self.describe_cluster(it));
+        bail!(Unclear { why: why.to_owned(), options: listed.iter().map(option).collect() })
+    }
+}

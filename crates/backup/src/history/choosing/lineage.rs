@@ -1,0 +1,316 @@
+//! Which line followed which, and what tells lines apart.
+//!
+//! *Invariant*: no clock orders two lines. The order comes from the links between runs, from
+//! positions in the log, and from the recoveries that a cluster has noted.
+
+use quire_base::DatabaseId;
+
+use crate::history::directory::Line;
+use crate::history::facts::{Facts, Known, Origin};
+use crate::history::name::Link;
+use crate::history::summary::show_time;
+
+/// Returns a cluster as lists show it: with its name, if it has one.
+pub(super) fn show_cluster(cluster: &str, facts: Option<&Facts>) -> String {
+    let mut shown = match facts.and_then(|it| it.name.as_ref()) {
+        Some(name) => format!("the cluster {name} ({cluster})"),
+        None => format!("the cluster {cluster}"),
+    };
+    if let Some(ancestor) = facts.and_then(|it| it.recovered_from.last()) {
+        shown += &format!(", recovered from {}", ancestor.cluster);
+    }
+    shown
+}
+
+/// Returns the lines that end a history: no other one of `lines` continues their database.
+pub(super) fn last_lines<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
+    let is_continued =
+        |line: &Line| lines.iter().any(|it| it.id() == line.id() && it.follows(line));
+    lines.iter().copied().filter(|line| !is_continued(line)).collect()
+}
+
+impl Line {
+    /// Returns the id of the database.
+    #[doc(hidden)]
+    pub fn id(&self) -> DatabaseId {
+        self.name.split('-').nth(1).and_then(|id| id.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns its newest run.
+    pub(crate) fn run(&self) -> u64 {
+        self.runs.first().copied().unwrap_or(0)
+    }
+
+    pub(crate) fn first_version(&self) -> u64 {
+        self.pieces.first().map_or(0, |it| it.file.name.from)
+    }
+
+    /// Returns the time of its first version that can be restored.
+    pub(crate) fn first_ms(&self) -> u64 {
+        match self.backups().next() {
+            Some(backup) => backup.file.name.latest_ms,
+            None => self.pieces.first().map_or(0, |it| it.file.name.earliest_ms),
+        }
+    }
+
+    /// Returns the time at which it ends. If a clock was set back, its files have later times.
+    #[doc(hidden)]
+    pub fn end_ms(&self) -> u64 {
+        let end = self.end.filter(|end| end.version == self.last_version());
+        end.map_or_else(|| self.latest_ms(), |end| end.time.ms)
+    }
+
+    /// True when its last version is known to have this digest.
+    #[doc(hidden)]
+    pub fn ends_with(&self, digest: u128) -> bool {
+        self.digest_of(self.last_version()) == Some(digest)
+    }
+
+    /// True when its cluster encrypted the file that it wrote last.
+    #[doc(hidden)]
+    pub fn is_encrypted(&self) -> bool {
+        let newest = self.tip.as_ref().or(self.pieces.last().map(|it| &it.file));
+        newest.is_some_and(|it| it.name.is_encrypted)
+    }
+
+    /// True when the database has several histories, of which none has replaced the others.
+    #[doc(hidden)]
+    pub fn is_fork(&self) -> bool {
+        self.is_forked && self.replaced_by.is_none()
+    }
+
+    pub(crate) fn known(&self) -> Option<&Known> {
+        self.facts.as_ref()?.database(self.id())
+    }
+
+    #[doc(hidden)]
+    pub fn origin(&self) -> Option<Origin> {
+        self.known()?.origin
+    }
+
+    /// True if an operator is known to have given the database this name: by a rename, an import,
+    /// a restore or a copy.
+    pub(super) fn is_named_on_purpose(&self, name: &str) -> bool {
+        self.names().any(|it| it != name) || self.origin().is_some_and(Origin::is_deliberate)
+    }
+
+    /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
+    #[doc(hidden)]
+    pub fn lineage(&self) -> String {
+        let restored = self.known().and_then(|it| it.lineage.clone());
+        restored.unwrap_or_else(|| format!("{}-{}", self.cluster(), self.id()))
+    }
+
+    /// Returns the digest of `version`, if that is the last one and the survey has read it.
+    #[doc(hidden)]
+    pub fn digest_of(&self, version: u64) -> Option<u128> {
+        self.end.filter(|end| end.version == version).map(|end| end.digest)
+    }
+
+    /// True when the place has the facts of its cluster.
+    #[doc(hidden)]
+    pub fn has_facts(&self) -> bool {
+        self.facts.is_some()
+    }
+
+    /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
+    #[doc(hidden)]
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        let in_files = self.pieces.iter().map(|it| &it.file.name.database);
+        let listed =
+            self.known().into_iter().flat_map(|it| it.earlier_names.iter().chain([&it.name]));
+        in_files.chain(listed).map(String::as_str)
+    }
+
+    /// Returns the id of the database that has `name`, by the last list of its cluster.
+    #[doc(hidden)]
+    pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
+        let mut all = self.facts.as_ref()?.databases.iter();
+        all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
+    }
+
+    /// If this database began empty after another of its name was dropped, returns the drop's time.
+    #[doc(hidden)]
+    pub fn earlier_drop_ms(&self) -> Option<u64> {
+        let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
+        let mut all = self.facts.as_ref()?.databases.iter();
+        all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
+    }
+
+    /// True when its cluster has noted that the database is no longer archived at this place.
+    #[doc(hidden)]
+    pub fn is_off(&self) -> bool {
+        self.known().is_some() && self.noted_version().is_none()
+    }
+
+    /// True when the database was dropped, and the leader's log no longer had all entries before that.
+    #[doc(hidden)]
+    pub fn has_gap_before_drop(&self) -> bool {
+        self.is_dropped() && self.end.is_some_and(|end| !end.time.is_known)
+    }
+
+    /// True when the database was certainly dropped or replaced by the time `ms`.
+    pub(super) fn was_dropped_by(&self, ms: u64) -> bool {
+        if self.has_gap_before_drop() {
+            return self.known().and_then(|it| it.until_ms).is_some_and(|until_ms| until_ms <= ms);
+        }
+        self.is_dropped() && self.end_ms() <= ms
+    }
+
+    /// Returns the name that its cluster has noted after the end of this line, if that is a new one.
+    fn later_name(&self) -> Option<&str> {
+        let known = self.known().filter(|it| it.until_ms.is_none())?;
+        // The facts may also be older than the line.
+        let is_later = self.facts.as_ref()?.next_index > self.end?.index;
+        (is_later && known.name != self.database()).then_some(&known.name)
+    }
+
+    fn noted_version(&self) -> Option<u64> {
+        self.facts.as_ref()?.archived.get(&self.id()).copied()
+    }
+
+    /// Returns a time by which its cluster had noted a later version than `version`.
+    pub(super) fn passed_by_ms(&self, version: u64) -> Option<u64> {
+        let has_passed = self.noted_version()?.min(self.last_version()) > version;
+        has_passed.then_some(self.facts.as_ref()?.written_ms)
+    }
+
+    /// Returns why the end of this line is known not to be the last state of its database.
+    #[doc(hidden)]
+    pub fn why_stale(&self) -> Option<String> {
+        let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
+        if self.has_gap_before_drop() {
+            return Some(format!("its archive has a gap between {end} and the drop"));
+        }
+        if self.is_dropped() || self.replaced_by.is_some() {
+            return None;
+        }
+        if self.is_off() {
+            return Some(format!("its archive here was turned off after {end}"));
+        }
+        // The other side of a fork may have what the facts say.
+        if self.is_forked {
+            return None;
+        }
+
+        let lacking = match self.noted_version().filter(|it| *it > self.last_version()) {
+            Some(noted) => format!("had version {noted}"),
+            None => format!("was renamed from {} to {}", self.database(), self.later_name()?),
+        };
+        Some(format!(
+            "a file is missing, or was never written: the database {lacking}, but its archive ends \
+             with {end}"
+        ))
+    }
+
+    /// True when its cluster was recovered from `cluster`.
+    #[doc(hidden)]
+    pub fn descends_from(&self, cluster: &str) -> bool {
+        self.facts.as_ref().is_some_and(|facts| facts.descends_from(cluster))
+    }
+
+    /// True for lines of one cluster, or of a cluster and one that was recovered from it.
+    pub(crate) fn is_related(&self, other: &Line) -> bool {
+        self.cluster() == other.cluster()
+            || self.descends_from(other.cluster())
+            || other.descends_from(self.cluster())
+    }
+
+    /// True when `earlier` was over before this line ended, in the same history.
+    pub(crate) fn follows(&self, earlier: &Line) -> bool {
+        // The copy of the cluster that wrote this fork may know nothing of any other line.
+        if earlier.is_fork() && !earlier.is_dropped() {
+            return false;
+        }
+
+        if self.cluster() != earlier.cluster() {
+            // A line with writes that the recovery has lost is a history of its own.
+            let has_all_writes = if self.id() == earlier.id() {
+                self.first_version() >= earlier.last_version()
+                    && !earlier.outlasts_recovery()
+                    && !self.contradicts_end_of(earlier)
+            } else {
+                earlier.is_dropped()
+            };
+            return has_all_writes && self.descends_from(earlier.cluster());
+        }
+        if self.id() == earlier.id() {
+            return earlier.replaced_by.is_some() && self.run() > earlier.run();
+        }
+
+        // An id is the position at which a database was made. A rename can give an older database
+        // the name of a newer one, so the positions at which the lines end come first.
+        match self.end.zip(earlier.end) {
+            Some((own, other)) => (own.index, self.id()) > (other.index, earlier.id()),
+            None => self.id() > earlier.id(),
+        }
+    }
+
+    /// True when its cluster was recovered from a log that ends before this line does. The versions
+    /// may not show that, because new writes take the numbers of the lost ones.
+    fn outlasts_recovery(&self) -> bool {
+        let Some((first_lost, end)) = self.recovered_until.zip(self.end) else { return false };
+        // An equal index is the end of the old log, or else the stamp of a commit that was lost.
+        let is_log_longer = self.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
+        end.index > first_lost || (end.index == first_lost && is_log_longer)
+    }
+
+    /// True when this line begins with the last version of `earlier`, but with other content.
+    fn contradicts_end_of(&self, earlier: &Line) -> bool {
+        let joint = self.begin.zip(earlier.end);
+        joint.is_some_and(|(begin, end)| begin.version == end.version && begin.digest != end.digest)
+    }
+
+    pub fn cluster_name(&self) -> Option<&str> {
+        self.facts.as_ref()?.name.as_deref()
+    }
+
+    /// True when `word` is the id or the name of its cluster.
+    pub(super) fn is_of(&self, word: &str) -> bool {
+        self.cluster() == word || self.cluster_name() == Some(word)
+    }
+
+    /// True when `word` is a name that this line has or had. Each new leader changes its last part.
+    pub(super) fn is_named(&self, word: &str) -> bool {
+        let directory = format!("{}-{}", self.cluster(), self.id());
+        let Some(rest) = word.strip_prefix(&directory) else { return false };
+        rest.is_empty() || self.runs.iter().any(|run| rest == format!("-{run:x}"))
+    }
+
+    /// Says what tells this line from others.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        let began = match (self.link, self.origin()) {
+            (Link::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
+            (Link::Gap(_), _) => "began after a gap",
+            (Link::Follows(1..), _) => "began when the archive was turned on again",
+            (Link::Continues(_), _) => "its start has expired or is lost",
+            (_, Some(Origin::Imported)) => "an import or a restore made the database",
+            (_, Some(Origin::Created)) => "the database was created empty",
+            (_, Some(Origin::Copied)) => "the database began as a copy of another one",
+            (_, None) => "began with a backup",
+        };
+        let ended = match self.replaced_by {
+            _ if self.has_gap_before_drop() => "then came a gap, and it was dropped or replaced",
+            _ if self.is_dropped() => "then it was dropped or replaced",
+            Some(Link::Gap(_)) => "then came a gap",
+            Some(_) => "then the archive was turned off",
+            None if self.is_off() => "then the archive was turned off",
+            None => "it is open",
+        };
+        let is_one_side = self.is_fork() || self.disputed_from.is_some();
+        let fork = if is_one_side { ", one side of a fork" } else { "" };
+
+        format!(
+            "{} of {}{fork}: version {} at {} to version {} at {}, {} KiB of files; {began}, and \
+             {ended}",
+            self.database(),
+            show_cluster(self.cluster(), self.facts.as_deref()),
+            self.first_version(),
+            show_time(self.first_ms()),
+            self.last_version(),
+            show_time(self.end_ms()),
+            self.bytes().div_ceil(1024),
+        )
+    }
+}

@@ -1,0 +1,559 @@
+//! Finds the version of each database that a cluster had at one time. [`plan`] takes these steps:
+//!
+//! 1. It finds out what the lines of each database say about that time.
+//! 2. It gives each name to one of the databases that claim it.
+//! 3. It adds the databases that have no line, from the cluster's list.
+//!
+//! *Invariant*: each database that existed then is a target, or is missing with its reason. There
+//! is no plan while it is unclear which cluster or fork is meant. A doubt about one database keeps
+//! only that one away.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, bail, ensure};
+use futures::{StreamExt as _, stream};
+
+use quire_base::{DatabaseId, DatabaseName};
+
+use super::choice::{AsOf, explain, list_spans};
+use super::lineage::{last_lines, show_cluster};
+use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
+use super::survey::Survey;
+use super::unclear::{Alternative, Unclear};
+use crate::encryption::Identities;
+use crate::history::directory::{Line, REQUESTS_MAX};
+use crate::history::facts::{Facts, Origin};
+use crate::history::summary::show_time;
+
+const DROPPED: &str = "was dropped or replaced";
+
+/// What an operator has asked for.
+#[derive(Clone, Copy)]
+pub struct Scope<'a> {
+    pub as_of: AsOf,
+    /// The id or the name of a cluster.
+    pub from_cluster: Option<&'a str>,
+    /// The running cluster.
+    pub own: Option<&'a str>,
+    /// Names of lines, or of a copy of the cluster.
+    pub lines: &'a [String],
+    /// True when an archive that is known to end too early may give its last version.
+    pub allows_stale: bool,
+    /// True when the command may repeat a restore into the running cluster that was interrupted.
+    pub may_continue: bool,
+}
+
+pub struct Plan<'a> {
+    pub cluster: String,
+    /// The cluster as lists show it.
+    pub title: String,
+    /// By the name that each database had then.
+    pub targets: BTreeMap<&'a str, Choice<'a>>,
+    pub missing: Vec<Missing>,
+    /// Lines of databases that did not exist then, with the reason.
+    pub absent: Vec<(&'a Line, &'static str)>,
+}
+
+/// A database that existed, or may have, and has no version to restore.
+pub struct Missing {
+    pub id: DatabaseId,
+    pub database: String,
+    pub why: String,
+    pub lack: Lack,
+}
+
+pub enum Lack {
+    /// The place has no file of it.
+    Files,
+    /// Its archive at this place was turned off. It may have gone on at another one.
+    Off,
+    /// Its archive lacks the wanted time, or cannot be read.
+    Version,
+    /// Several databases may be meant by its name.
+    Choice(Vec<Alternative>),
+}
+
+/// The lines that the wanted time may mean for one name.
+struct Rivals<'a> {
+    name: &'a str,
+    lines: Vec<&'a Line>,
+}
+
+/// What the lines of one database say about the wanted time.
+enum Finding<'a> {
+    Target(Choice<'a>),
+    Absent(&'static str),
+    /// The time is before its first version.
+    TooEarly,
+    Missing(String),
+    /// The readings of a time, after a clock was set back.
+    Unsure(Vec<Choice<'a>>),
+    /// The last line of each side.
+    Fork(Vec<&'a Line>),
+}
+
+/// `lines` are those of one database, and `all` those of its cluster.
+async fn find<'a>(
+    lines: &[&'a Line],
+    all: &[&'a Line],
+    as_of: AsOf,
+    keys: &Identities,
+) -> Finding<'a> {
+    let last = last_lines(lines);
+    let is_over = |line: &&Line| match as_of {
+        AsOf::Time(ms) => line.was_dropped_by(ms),
+        _ => line.is_dropped(),
+    };
+    let mut found = match readings(lines, as_of, keys).await {
+        Ok(found) => found,
+        Err(error) => return Finding::Missing(format!("{error:#}")),
+    };
+    if as_of == AsOf::Latest {
+        found.retain(|it| !it.line.is_dropped());
+    }
+
+    // Before the fork, both sides have one version. After it, one side may have dropped the database.
+    let is_disputed = found.len() > 1 || (found.len() == 1 && last.iter().any(is_over));
+    if last.len() > 1 && is_disputed {
+        return Finding::Fork(last);
+    }
+    if let [only] = &found[..] {
+        match rival_by_clock(only, all, keys).await {
+            Ok(rival) => found.extend(rival),
+            Err(error) => return Finding::Missing(format!("{error:#}")),
+        }
+    }
+    if found.len() > 1 {
+        return Finding::Unsure(found);
+    }
+    if let Some(choice) = found.pop() {
+        return Finding::Target(choice);
+    }
+    if last.iter().all(is_over) {
+        return Finding::Absent(DROPPED);
+    }
+
+    let AsOf::Time(ms) = as_of else { return Finding::Missing("it has no last version".into()) };
+    if lines.iter().all(|it| ms < it.first_ms()) {
+        return Finding::TooEarly;
+    }
+    let spans = list_spans(lines);
+    Finding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
+}
+
+fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Alternative> {
+    lines.into_iter().map(Alternative::of_line).collect()
+}
+
+/// Returns the option for `line`, if a database with its name was dropped before its cluster was
+/// recovered. A plan has only one cluster, so the dropped database must be restored alone.
+fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Alternative> {
+    let earlier = || all.iter().filter(|it| line.descends_from(it.cluster()));
+    let was_given_name =
+        earlier().filter(|it| it.id() == line.id()).any(|it| it.is_named_on_purpose(name));
+    let is_rival = |it: &&Line| {
+        it.id() != line.id() && it.is_dropped() && it.database() == name && it.last_version() > 0
+    };
+    let dropped = earlier().rfind(is_rival).filter(|_| !was_given_name)?;
+
+    let mut option = Alternative::of_line(line);
+    option.description += &format!(
+        ". An earlier {name} was dropped before the recovery: restore that one alone, with {}",
+        Choice::last(dropped).option().flags
+    );
+    Some(option)
+}
+
+/// Fails if the operator wants the last state of a cluster that has gone on at another place.
+fn check_not_left(survey: &Survey, cluster: &str, scope: &Scope<'_>) -> Result<()> {
+    let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
+    let facts = survey.facts_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
+    let Some(facts) = facts else { return Ok(()) };
+
+    let why = format!(
+        "{} turned off its archives here at {}, so this place lacks all that came later. Restore \
+         from the place that it used then. This one has an outdated state",
+        show_cluster(cluster, Some(facts)),
+        show_time(facts.written_ms)
+    );
+    let description = survey.describe_cluster(cluster);
+    let options = vec![Alternative { flags: "--allow-stale".to_owned(), description }];
+    bail!(Unclear { why, options })
+}
+
+/// Groups `lines` by their database. A line of `asked` stands alone for its database.
+fn by_database<'a>(lines: &[&'a Line], asked: &[&Line]) -> BTreeMap<DatabaseId, Vec<&'a Line>> {
+    let mut databases: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
+    for line in lines.iter().copied() {
+        let is_asked = asked.iter().any(|it| it.name == line.name);
+        if is_asked || asked.iter().all(|it| it.id() != line.id()) {
+            databases.entry(line.id()).or_default().push(line);
+        }
+    }
+    databases
+}
+
+/// Plans the restore of a whole cluster.
+pub async fn plan<'a>(
+    survey: &'a Survey,
+    scope: &Scope<'_>,
+    keys: &Identities,
+) -> Result<Plan<'a>> {
+    plan_some(survey, scope, keys, |_| true).await
+}
+
+/// Like [`plan`], for the databases that have had a name which `is_wanted`. Others may be listed as
+/// missing, but nothing is asked about them.
+pub async fn plan_some<'a>(
+    survey: &'a Survey,
+    scope: &Scope<'_>,
+    keys: &Identities,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<Plan<'a>> {
+    let as_of = scope.as_of;
+    let asked = survey.asked_lines(scope.lines)?;
+    let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
+    let cluster = survey.cluster_for(scope, &asked)?;
+    ensure!(!survey.copies.contains_key(&cluster), "the cluster has just forked: try again");
+    ensure!(asked.iter().all(|it| it.cluster() == cluster), "the lines are of several clusters");
+    check_not_left(survey, &cluster, scope)?;
+
+    let own = survey.lines_in(&cluster);
+    let facts = survey.facts_of(&cluster);
+    let mut plan = Plan {
+        title: show_cluster(&cluster, facts),
+        cluster,
+        targets: BTreeMap::new(),
+        missing: Vec::new(),
+        absent: Vec::new(),
+    };
+
+    // These findings can be judged only when all databases are known.
+    let mut choices = Vec::new();
+    let mut too_early = Vec::new();
+    let mut unsure = Vec::new();
+    let mut disputes = Vec::new();
+    let mut databases = by_database(&own, &asked);
+    databases.retain(|_, lines| lines.iter().flat_map(|line| line.names()).any(&is_wanted));
+    let searches: Vec<_> = databases.values().map(|it| find(it, &own, as_of, keys)).collect();
+    let findings: Vec<_> = stream::iter(searches).buffered(REQUESTS_MAX).collect().await;
+    for (lines, finding) in databases.values().zip(findings) {
+        let [.., newest] = lines[..] else { continue };
+        match finding {
+            Finding::Target(choice) => {
+                choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));
+            }
+            // An operator may want a database that was dropped by mistake.
+            Finding::Absent(_)
+                if as_of == AsOf::Latest && is_asked(newest) && !newest.is_fork() =>
+            {
+                choices.push(Choice::last(newest));
+            }
+            Finding::Absent(why) => plan.absent.push((newest, why)),
+            Finding::TooEarly => too_early.push((lines[0], newest)),
+            Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
+            Finding::Unsure(readings) => unsure.push(readings),
+            Finding::Fork(lines) => disputes.push(Rivals { name: newest.database(), lines }),
+        }
+    }
+
+    let has_forks = own.iter().any(|it| it.is_fork());
+    disputes.extend(plan.assign_names(choices, has_forks, is_asked));
+    for readings in unsure {
+        disputes.extend(plan.add_unsure(&readings, as_of, is_asked));
+    }
+    // The other databases may be of either copy too, so none is restored.
+    if has_forks && !disputes.is_empty() {
+        let why = format!(
+            "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
+             one line for each database"
+        );
+        bail!(Unclear { why, options: fork_options(disputes.into_iter().flat_map(|it| it.lines)) });
+    }
+    for rivals in disputes {
+        plan.add_rivals(rivals, as_of);
+    }
+    if as_of == AsOf::Latest {
+        plan.leave_out_created_again(&survey.lines, is_asked);
+    }
+
+    for (first, newest) in too_early {
+        plan.judge_early(first, newest, &own, as_of);
+    }
+    // One side of a fork may be chosen for its drop.
+    let is_ignored = |line: &Line| scope.lines.contains(&line.name) && !has_forks;
+    if let Some((line, why)) = plan.absent.iter().find(|(line, _)| is_ignored(line)) {
+        bail!(
+            "--line {} does not have {as_of}, because that database {why}: name another time, or \
+             restore that line alone",
+            line.name
+        );
+    }
+
+    plan.add_unread(survey);
+    if let Some(facts) = facts {
+        plan.add_unarchived(facts, as_of);
+        if !scope.allows_stale && survey.has_current_facts(&plan.cluster) {
+            plan.add_unexplained_ends(facts);
+        }
+    }
+    Ok(plan)
+}
+
+impl<'a> Plan<'a> {
+    /// Returns the databases for which the plan says what becomes of them.
+    pub fn ids(&self) -> BTreeSet<DatabaseId> {
+        let targets = self.targets.values().map(|it| it.line.id());
+        let absent = self.absent.iter().map(|(line, _)| line.id());
+        targets.chain(absent).chain(self.missing.iter().map(|it| it.id)).collect()
+    }
+
+    fn add_missing(&mut self, id: DatabaseId, database: &str, why: String) {
+        self.missing.push(Missing { id, database: database.to_owned(), why, lack: Lack::Version });
+    }
+
+    /// Notes a name that the operator must give to one of its databases.
+    fn add_rivals(&mut self, Rivals { name, lines }: Rivals<'a>, as_of: AsOf) {
+        let Some((last, others)) = lines.split_last() else { return };
+        self.targets.remove(name);
+        self.absent.extend(others.iter().map(|line| (*line, "may have lost its name")));
+        self.missing.push(Missing {
+            id: last.id(),
+            database: name.to_owned(),
+            why: format!("{as_of} fits several histories, because a clock was set back"),
+            lack: Lack::Choice(fork_options(lines.iter().copied())),
+        });
+    }
+
+    /// Returns `choice`, unless it is the end of a line that its database is known to have outlived.
+    fn unless_stale(
+        &mut self,
+        choice: Choice<'a>,
+        scope: &Scope<'_>,
+        is_asked: bool,
+    ) -> Option<Choice<'a>> {
+        let line = choice.line;
+        let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
+        let Some(known) = line.known().filter(|_| is_end && !line.is_dropped()) else {
+            return Some(choice);
+        };
+
+        let is_gone = known.until_ms.is_some_and(|until_ms| match scope.as_of {
+            AsOf::Time(ms) => until_ms <= ms,
+            AsOf::Latest | AsOf::Version(_) => true,
+        });
+        if is_gone && !is_asked {
+            self.absent.push((line, "was dropped or replaced after the end of its archive"));
+            return None;
+        }
+
+        // An application must not start on old rows that pass for current ones.
+        let Some(why) = line.why_stale().filter(|_| !scope.allows_stale) else {
+            return Some(choice);
+        };
+        self.missing.push(Missing {
+            id: known.id,
+            database: known.name.clone(),
+            why: format!("{why} (--allow-stale restores that version)"),
+            lack: if line.is_off() { Lack::Off } else { Lack::Version },
+        });
+        None
+    }
+
+    /// Leaves out each database that a client may have created after a drop. It may be empty, and
+    /// the dropped one the one to restore. `all` are the lines of the place.
+    fn leave_out_created_again(&mut self, all: &[Line], is_asked: impl Fn(&Line) -> bool) {
+        let mut dropped: BTreeMap<&str, Vec<&Line>> = BTreeMap::new();
+        for (line, _) in self.absent.iter().filter(|(line, _)| line.last_version() > 0) {
+            dropped.entry(line.database()).or_default().push(line);
+        }
+
+        self.targets.retain(|name, choice| {
+            let line = choice.line;
+            if line.is_named_on_purpose(name) || is_asked(line) {
+                return true;
+            }
+            let options = match dropped.remove(name) {
+                Some(rivals) => fork_options(rivals.into_iter().chain([line])),
+                None => Vec::from_iter(option_after_recovery(line, name, all)),
+            };
+            if options.is_empty() {
+                return true;
+            }
+
+            let why = "a last version fits several histories, because that database was dropped, \
+                       and a client may have created it again";
+            self.missing.push(Missing {
+                id: line.id(),
+                database: (*name).to_owned(),
+                why: why.to_owned(),
+                lack: Lack::Choice(options),
+            });
+            false
+        });
+    }
+
+    /// Gives each name to one of the databases that claim it. Returns the names that the operator
+    /// must give.
+    fn assign_names(
+        &mut self,
+        choices: Vec<Choice<'a>>,
+        has_forks: bool,
+        is_asked: impl Fn(&Line) -> bool,
+    ) -> Vec<Rivals<'a>> {
+        let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
+        for choice in choices {
+            claims.entry(choice.database).or_default().push(choice);
+        }
+
+        let mut disputes = Vec::new();
+        for (name, mut rivals) in claims {
+            // A line that was turned off stays open when its database loses the name.
+            let beats = |a: &Choice<'_>, b: &Choice<'_>| {
+                if is_asked(a.line) || is_asked(b.line) {
+                    return !is_asked(b.line);
+                }
+                !has_forks && b.is_open_end() && a.line.follows(b.line)
+            };
+            let wins = |a: &Choice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
+            let Some(winner) = rivals.iter().position(wins) else {
+                disputes.push(Rivals { name, lines: rivals.iter().map(|it| it.line).collect() });
+                continue;
+            };
+
+            self.targets.insert(name, rivals.swap_remove(winner));
+            for Choice { line, .. } in rivals {
+                match line.known().filter(|it| it.name != name && it.until_ms.is_none()) {
+                    Some(known) => {
+                        let why = format!("its line {} ends before it got this name", line.name);
+                        self.add_missing(known.id, &known.name, why);
+                    }
+                    None => self.absent.push((line, "had lost its name to another one")),
+                }
+            }
+        }
+        disputes
+    }
+
+    /// Notes a database of which the wanted time fits several versions. If it also fits another
+    /// database with that name, returns both.
+    fn add_unsure(
+        &mut self,
+        readings: &[Choice<'a>],
+        as_of: AsOf,
+        is_asked: impl Fn(&Line) -> bool,
+    ) -> Option<Rivals<'a>> {
+        let [Choice { line, database, .. }, ..] = *readings else { return None };
+        match self.targets.get(database).map(|it| it.line) {
+            Some(other) if is_asked(other) => {
+                self.absent.push((line, "had lost its name to another one"));
+                return None;
+            }
+            Some(other) if !is_asked(line) => {
+                return Some(Rivals { name: database, lines: vec![line, other] });
+            }
+            _ => {}
+        }
+
+        self.targets.remove(database);
+        let flags: Vec<String> = readings.iter().map(|it| it.option().flags).collect();
+        // The users and settings cannot be restored alone.
+        let advice = if database == DatabaseName::system().as_str() {
+            "name another time, or latest".to_owned()
+        } else {
+            format!("restore it alone, with {}", flags.join(" or "))
+        };
+        let why = format!("{as_of} fits several histories{}: {advice}", explain(readings));
+        self.add_missing(line.id(), database, why);
+        None
+    }
+
+    /// Decides whether a database existed at a time before its first version. `first` and `newest`
+    /// are its lines, and `all` those of the cluster.
+    fn judge_early(&mut self, first: &'a Line, newest: &'a Line, all: &[&Line], as_of: AsOf) {
+        // Its times are too late if the clock was set back after the database was made.
+        let since_ms = first.known().map_or(0, |it| it.since_ms);
+        let own_times = first.pieces.iter().map(|it| it.file.name.earliest_ms);
+        let ends = all.iter().filter_map(|it| it.end).filter(|end| end.index > first.id());
+        let mut later_times = own_times.chain(ends.map(|end| end.time.ms));
+        let is_clock_sound = later_times.all(|ms| since_ms < ms.saturating_add(STEP_MIN_MS));
+
+        let is_later = matches!(as_of, AsOf::Time(ms) if ms <= since_ms);
+        let was_empty = first.backups().next().is_some_and(|it| it.to == 0);
+
+        // A replacement gets its name, and its archive, when the earlier database is dropped.
+        let name = first.pieces.first().map_or("", |it| &it.file.name.database);
+        let replaces = |target: &Choice<'_>| {
+            let may_be_import = first.origin() != Some(Origin::Created) || since_ms == 0;
+            may_be_import && target.line.is_dropped() && first.id() > target.line.id()
+        };
+
+        let is_absent = is_later || was_empty || self.targets.get(name).is_some_and(replaces);
+        if is_absent && is_clock_sound {
+            self.absent.push((newest, "was made later"));
+        } else {
+            let why = format!(
+                "{as_of} is before the start of its archive, version {} at {}{}",
+                first.first_version(),
+                show_time(first.first_ms()),
+                if is_clock_sound { "" } else { ", but a clock was set back" }
+            );
+            self.add_missing(newest.id(), newest.database(), why);
+        }
+    }
+
+    fn add_unread(&mut self, survey: &Survey) {
+        let prefix = format!("{}-", self.cluster);
+        for (directory, error) in &survey.unread_directories {
+            let Some(id) = directory.strip_prefix(&prefix).and_then(|id| id.parse().ok()) else {
+                continue;
+            };
+            let known = survey.facts_of(&self.cluster).and_then(|facts| facts.database(id));
+            self.add_missing(id, known.map_or(directory, |it| &it.name), format!("{error:#}"));
+        }
+    }
+
+    /// Adds the databases whose line has ended after the list of databases was written. The place
+    /// may have been copied, or the cluster lost, before it got the files of a replacement.
+    fn add_unexplained_ends(&mut self, facts: &Facts) {
+        let is_unexplained = |line: &Line| {
+            let is_listed = facts.database(line.id()).is_some_and(|it| it.until_ms.is_none());
+            let has_successor = self.targets.contains_key(line.database())
+                || self.missing.iter().any(|it| it.database == line.database());
+            is_listed && !has_successor
+        };
+        let unexplained: Vec<&Line> = self
+            .absent
+            .extract_if(.., |(line, why)| *why == DROPPED && is_unexplained(line))
+            .map(|(line, _)| line)
+            .collect();
+
+        for line in unexplained {
+            let why = format!(
+                "it was dropped or replaced at the very end of this place, which lacks what \
+                 followed (--line {} restores it as it was before, and --allow-stale leaves it out)",
+                line.name
+            );
+            self.add_missing(line.id(), line.database(), why);
+        }
+    }
+
+    /// Adds the databases that the cluster had, and of which the place has no file.
+    fn add_unarchived(&mut self, facts: &Facts, as_of: AsOf) {
+        let planned = self.ids();
+        for known in &facts.databases {
+            let existed = match as_of {
+                AsOf::Time(ms) => known.since_ms < ms && known.until_ms.is_none_or(|end| ms < end),
+                _ => known.until_ms.is_none(),
+            };
+            if existed && !planned.contains(&known.id) {
+                self.missing.push(Missing {
+                    id: known.id,
+                    database: known.name.clone(),
+                    why: "this place has no file of it".to_owned(),
+                    lack: Lack::Files,
+                });
+            }
+        }
+    }
+}

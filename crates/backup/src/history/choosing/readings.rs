@@ -1,0 +1,330 @@
+//! Finds all versions that a time, a version or `latest` may mean. Each one is a *reading*.
+//!
+//! *Invariant*: nothing is chosen here. A clock that was set back gives a time several readings.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use anyhow::{Result, bail, ensure};
+
+use super::choice::AsOf;
+use super::lineage::last_lines;
+use super::unclear::Alternative;
+use crate::encryption::Identities;
+use crate::history::directory::{File, Line, Piece};
+use crate::history::rebuild::is_damage;
+use crate::history::segment::{self, Time};
+use crate::history::summary::{SpanEnd, spans};
+
+/// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
+pub(super) const STEP_MIN_MS: u64 = 1000;
+
+/// A busy leader may read the clock for its facts this long before it reads their versions.
+const FACTS_LEAD_MAX_MS: u64 = 10_000;
+
+/// One version of one line.
+pub struct Choice<'a> {
+    pub line: &'a Line,
+    pub version: u64,
+    /// Name that the database had then.
+    pub database: &'a str,
+    /// Two lines share the files before their fork.
+    file: Option<&'a Arc<File>>,
+    /// True when the wanted time is after the line's end. The database may have changed by then.
+    pub(super) is_past_end: bool,
+    /// For a wanted time: the next time that the archive has after it.
+    pub(crate) until_ms: Option<u64>,
+    /// For a wanted time: from the last time that the archive has before it, up to the wanted one.
+    unseen_ms: Option<RangeInclusive<u64>>,
+}
+
+impl<'a> Choice<'a> {
+    fn new(line: &'a Line, piece: &'a Piece, version: u64) -> Choice<'a> {
+        let database = &piece.file.name.database;
+        Choice {
+            line,
+            version,
+            database,
+            file: Some(&piece.file),
+            is_past_end: false,
+            until_ms: None,
+            unseen_ms: None,
+        }
+    }
+
+    pub(crate) fn last(line: &'a Line) -> Choice<'a> {
+        let version = line.last_version();
+        Choice {
+            line,
+            version,
+            database: line.database(),
+            file: None,
+            is_past_end: false,
+            until_ms: None,
+            unseen_ms: None,
+        }
+    }
+
+    /// True when it is the end of its line, and the database may have had later commits.
+    #[doc(hidden)]
+    pub fn is_open_end(&self) -> bool {
+        self.file.is_none() && self.line.replaced_by.is_none()
+    }
+
+    pub(super) fn option(&self) -> Alternative {
+        let flags = format!("--line {} --as-of {}", self.line.name, self.version);
+        Alternative { flags, description: self.line.describe() }
+    }
+
+    /// `other` is of the same line, or of a later one.
+    fn equals(&self, other: &Choice<'_>) -> bool {
+        let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
+        let is_joint = self.version == self.line.last_version() && self.line.meets(other.line);
+        self.version == other.version
+            && (shares_file || is_joint || self.line.name == other.line.name)
+    }
+}
+
+/// A version, with one time at which it was the newest.
+#[derive(Clone, Copy)]
+struct Moment {
+    version: u64,
+    time: Time,
+}
+
+/// A version, with two times at which it was the newest.
+struct Period {
+    version: u64,
+    from: Time,
+    until_ms: u64,
+}
+
+/// Returns the periods of a segment that `is_wanted` accepts.
+async fn periods(
+    piece: &Piece,
+    keys: &Identities,
+    is_wanted: impl Fn(&Period) -> bool,
+) -> Result<Vec<Period>> {
+    let mut found = Vec::new();
+    let mut previous: Option<Moment> = None;
+    // Each commit ends the period of the version before it, and so does the segment's end.
+    let mut end_period = |head: &segment::Head, next: Moment| {
+        let first = Moment { version: head.begin.version, time: head.begin.time };
+        let begin = previous.replace(next).unwrap_or(first);
+        let period = Period { version: begin.version, from: begin.time, until_ms: next.time.ms };
+        if next.version <= piece.to && is_wanted(&period) {
+            found.push(period);
+        }
+    };
+    let mut each = |head: &segment::Head, record: segment::Record<'_>| {
+        end_period(head, Moment { version: record.header.base_version + 1, time: record.time });
+        Ok(())
+    };
+
+    let head = segment::read(&piece.file.place, piece.file.bytes, keys, &mut each).await?;
+    end_period(&head, Moment { version: head.end.version, time: head.end.time });
+    Ok(found)
+}
+
+/// Returns another version that the time of `choice` may mean, because a clock was set back. The
+/// archive does not say whether that clock was wrong before the step or after it.
+pub(super) async fn rival_by_clock<'a>(
+    choice: &Choice<'a>,
+    lines: &[&'a Line],
+    keys: &Identities,
+) -> Result<Option<Choice<'a>>> {
+    match later_rival(choice, lines, keys).await? {
+        Some(rival) => Ok(Some(rival)),
+        None => earlier_rival(choice, keys).await,
+    }
+}
+
+/// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
+/// has not caught up there, those commits may be from after the wanted time. Returns the version
+/// before them.
+async fn earlier_rival<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Option<Choice<'a>>> {
+    let Some(unseen_ms) = &choice.unseen_ms else { return Ok(None) };
+    let since_ms = *unseen_ms.start();
+    let may_have_step = |piece: &&Piece| {
+        let name = &piece.file.name;
+        name.from < choice.version && (name.earliest_ms..name.latest_ms).contains(&since_ms)
+    };
+    let goes_back = |it: &Period| {
+        it.version < choice.version && it.until_ms < it.from.ms && unseen_ms.contains(&it.from.ms)
+    };
+
+    for piece in choice.line.segments().filter(may_have_step) {
+        if let Some(step) = periods(piece, keys, goes_back).await?.first() {
+            let rival = Choice::new(choice.line, piece, step.version);
+            return Ok(Some(Choice { until_ms: Some(step.until_ms), ..rival }));
+        }
+    }
+    Ok(None)
+}
+
+/// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
+/// commits may be from before the wanted time. Returns the version at which it goes back. `lines`
+/// are those that may have followed.
+async fn later_rival<'a>(
+    choice: &Choice<'a>,
+    lines: &[&'a Line],
+    keys: &Identities,
+) -> Result<Option<Choice<'a>>> {
+    let Some(until_ms) = choice.until_ms else { return Ok(None) };
+    let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
+
+    // In its own line, the step is between two commits.
+    let own = choice.line;
+    let goes_back = |it: &Period| {
+        it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
+    };
+    for piece in own.segments().filter(|it| it.to > choice.version) {
+        if is_before(piece.file.name.earliest_ms)
+            && let Some(step) = periods(piece, keys, goes_back).await?.first()
+        {
+            return Ok(Some(Choice::new(own, piece, step.version)));
+        }
+    }
+
+    // A later line has its own step, or has begun with the corrected clock.
+    let is_early = |it: &&Piece| {
+        it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
+    };
+    for line in lines.iter().copied().filter(|it| it.follows(own)) {
+        let early: Vec<&Piece> = line.segments().filter(is_early).collect();
+        let (Some(first), Some(last)) = (early.first(), early.last()) else { continue };
+        // Another database may have had the name before, and end later under another one.
+        let index = segment::read_head(&last.file.place, last.file.bytes).await?.end.index;
+        if line.id() != own.id() && own.end.is_some_and(|end| index < end.index) {
+            continue;
+        }
+
+        let steps = periods(first, keys, |it| it.until_ms < it.from.ms).await?;
+        let version = steps.first().map_or(first.file.name.from, |it| it.version);
+        let rival = Choice::new(line, first, version);
+        if !choice.equals(&rival) {
+            return Ok(Some(rival));
+        }
+    }
+
+    // A database without a commit since the step does not show it. But the cluster's facts then know
+    // of a commit that seems to be later than they are.
+    let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
+    let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(FACTS_LEAD_MAX_MS)));
+    Ok(is_early.then(|| Choice::last(own)))
+}
+
+/// Returns the versions of `line` that fit `as_of`, and can be reached from a backup.
+async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+    let mut found = match as_of {
+        AsOf::Latest => return Ok(vec![Choice::last(line)]),
+        AsOf::Version(version) => {
+            // A missing file has its versions too. The restore then names that file.
+            let piece = line.pieces.iter().find(|it| version <= it.to);
+            Vec::from_iter(piece.map(|piece| Choice::new(line, piece, version)))
+        }
+        AsOf::Time(ms) => {
+            let mut found = in_missing_files(line, ms)?;
+            found.append(&mut in_segments(line, ms, keys).await?);
+            found
+        }
+    };
+
+    // Older files that have not expired yet lack their backup.
+    let first = line.backups().next().map_or(0, |backup| backup.to);
+    found.retain(|it| it.version >= first);
+    Ok(found)
+}
+
+/// Returns a version of each missing file that had the time `ms`. Its restore names that file.
+/// Fails if a backup has that version: the restore would succeed, but perhaps with a later commit.
+fn in_missing_files(line: &Line, ms: u64) -> Result<Vec<Choice<'_>>> {
+    let mut found = Vec::new();
+    let before_holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
+    for span in before_holes.filter(|it| it.last_ms <= ms) {
+        let next = line.segments().find(|it| it.file.name.from > span.last_version);
+        if let Some(next) = next.filter(|it| ms < it.file.name.earliest_ms) {
+            let before = span.last_version;
+            ensure!(
+                line.backups().all(|backup| backup.to != before + 1),
+                "a file is missing, so the archive does not know the version at that time: the \
+                 last version before it is {before}, and a backup has version {}",
+                before + 1
+            );
+            found.push(Choice::new(line, next, before + 1));
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the versions that were the newest at the time `ms`. A wrong clock can make several.
+async fn in_segments<'a>(line: &'a Line, ms: u64, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+    let covers = |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
+    let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
+
+    let mut found = Vec::new();
+    for piece in line.segments().filter(covers) {
+        let fitting = match periods(piece, keys, has_time).await {
+            Err(error) if is_damage(&error) => {
+                bail!("{error}: the last version before it is {}", piece.file.name.from)
+            }
+            read => read?,
+        };
+        for Period { version, from, until_ms } in fitting {
+            ensure!(
+                from.is_known,
+                "the commits up to version {version} have no time, because their leader ran an \
+                 earlier version of quire: name a version"
+            );
+            found.push(Choice {
+                until_ms: Some(until_ms),
+                unseen_ms: Some(from.ms..=ms),
+                ..Choice::new(line, piece, version)
+            });
+        }
+    }
+    Ok(found)
+}
+
+/// Returns each version that `as_of` may mean. `lines` are in the order of a survey.
+pub(crate) async fn readings<'a>(
+    lines: &[&'a Line],
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Vec<Choice<'a>>> {
+    let last = last_lines(lines);
+    if as_of == AsOf::Latest {
+        return Ok(last.into_iter().map(Choice::last).collect());
+    }
+
+    let mut found: Vec<Choice<'a>> = Vec::new();
+    for line in lines {
+        for choice in fitting(line, as_of, keys).await? {
+            found.retain(|other| !other.equals(&choice));
+            found.push(choice);
+        }
+    }
+
+    // An idle database writes no files, so a line's last version may hold long after its end.
+    let AsOf::Time(ms) = as_of else { return Ok(found) };
+    for line in lines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
+        // No file says when the database was renamed between two lines.
+        let has_same_name = |next: &Line| {
+            next.backups().next().is_some_and(|first| first.file.name.database == line.database())
+        };
+        let is_unchanged = lines
+            .iter()
+            .any(|next| line.meets(next) && has_same_name(next) && ms < next.first_ms());
+        let is_open = last.iter().any(|it| it.name == line.name);
+        let is_found =
+            found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());
+        if (is_unchanged || is_open) && !is_found {
+            found.push(Choice {
+                is_past_end: !is_unchanged,
+                unseen_ms: Some(line.end_ms()..=ms),
+                ..Choice::last(line)
+            });
+        }
+    }
+    Ok(found)
+}

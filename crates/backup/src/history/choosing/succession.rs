@@ -1,0 +1,250 @@
+//! Tells the cluster that has taken the place of a lost one from a second cluster beside it.
+//!
+//! A restore of all databases notes its *predecessor* in the new cluster, unless it is a trial. That
+//! cluster is the *successor* if no other one has the same predecessor, if it has no other name,
+//! and if the predecessor has written no database since. Anything else needs the operator's choice.
+//!
+//! *Invariant*: a successor has its own ids and versions. So a restore takes the lines of one of
+//! the two clusters, and never joins them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use quire_base::DatabaseName;
+
+use super::choice::AsOf;
+use super::survey::Survey;
+use crate::history::directory::Line;
+use crate::history::facts::{Known, Origin};
+
+/// A cluster that another one was restored from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    pub cluster: String,
+    /// The sum of the versions that its archives showed to the restore, and their last time on its
+    /// own clock. Both are 0 after a restore of backups.
+    pub commits: u64,
+    #[serde(default)]
+    pub latest_ms: u64,
+    /// Time of the restore.
+    #[serde(default)]
+    pub since_ms: u64,
+    /// True if the restore has failed for a database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
+}
+
+/// What a place knows of one cluster.
+pub struct Claim<'a> {
+    pub cluster: &'a str,
+    pub name: Option<&'a str>,
+    pub restored_from: &'a [Predecessor],
+}
+
+/// Returns the successor of each cluster that has one, with the time at which it took over.
+/// `has_gone_on` tells whether a predecessor has written since it was restored.
+pub fn successors<'a>(
+    clusters: &[Claim<'a>],
+    has_gone_on: impl Fn(&Predecessor) -> bool,
+) -> BTreeMap<&'a str, (&'a str, u64)> {
+    let mut claims: BTreeMap<&str, Vec<(&Claim<'a>, &Predecessor)>> = BTreeMap::new();
+    for claim in clusters {
+        for predecessor in claim.restored_from {
+            claims.entry(&predecessor.cluster).or_default().push((claim, predecessor));
+        }
+    }
+
+    let mut found = BTreeMap::new();
+    for (cluster, claims) in claims {
+        let [(claim, predecessor)] = claims[..] else { continue };
+        let name = clusters.iter().find(|it| it.cluster == cluster).and_then(|it| it.name);
+        let has_other_name = claim.name.is_some() && claim.name != name;
+        if !has_other_name && !has_gone_on(predecessor) {
+            found.insert(cluster, (claim.cluster, predecessor.since_ms));
+        }
+    }
+    found
+}
+
+/// What has come after a cluster that has a successor.
+pub(crate) struct Succession {
+    /// The successor, and all that were restored or recovered from it in turn.
+    pub clusters: BTreeSet<String>,
+    pub since_ms: u64,
+}
+
+fn is_system(database: &str) -> bool {
+    database == DatabaseName::system().as_str()
+}
+
+impl Survey {
+    /// Returns the sum of the versions of the databases that `cluster` archives here. The facts
+    /// tell those whose lines this survey has not read.
+    fn commits_of(&self, cluster: &str) -> u64 {
+        let Some(facts) = self.facts_of(cluster) else { return 0 };
+        let mut versions = facts.archived.clone();
+        for line in self.lines_in(cluster) {
+            versions.entry(line.id()).and_modify(|it| *it = line.last_version().max(*it));
+        }
+        let living = facts.databases.iter().filter(|it| it.until_ms.is_none());
+        living.filter(|it| !is_system(&it.name)).filter_map(|it| versions.get(&it.id)).sum()
+    }
+
+    fn latest_ms_of(&self, cluster: &str) -> u64 {
+        let listed_ms = self.facts_of(cluster).map(|it| it.written_ms);
+        self.lines_in(cluster).into_iter().map(Line::latest_ms).chain(listed_ms).max().unwrap_or(0)
+    }
+
+    /// True if a database was written or dropped since the restore. The node's own database does
+    /// not count, because a mere start of the old machine writes to it.
+    fn has_gone_on(&self, predecessor: &Predecessor) -> bool {
+        let Predecessor { cluster, commits, latest_ms, .. } = predecessor;
+        let lines = self.lines_in(cluster).into_iter().filter(|it| !is_system(it.database()));
+        let known = self.facts_of(cluster).into_iter().flat_map(|it| &it.databases);
+        let mut times = lines.map(Line::latest_ms).chain(known.filter_map(|it| it.until_ms));
+        self.commits_of(cluster) > *commits || times.any(|ms| ms > *latest_ms)
+    }
+
+    /// Returns what a cluster must note when it is restored from `cluster`. That restore has also
+    /// settled what becomes of the clusters that `cluster` was recovered from.
+    pub fn predecessors(&self, cluster: &str) -> Vec<Predecessor> {
+        let ancestors = self.facts_of(cluster).into_iter().flat_map(|it| &it.recovered_from);
+        let all = ancestors.map(|it| it.cluster.as_str()).chain([cluster]);
+        let note = |cluster: &str| Predecessor {
+            cluster: cluster.to_owned(),
+            commits: self.commits_of(cluster),
+            latest_ms: self.latest_ms_of(cluster),
+            ..Predecessor::default()
+        };
+        all.map(note).collect()
+    }
+
+    /// Returns the archived databases that a partial restore has not brought into `cluster`, unless
+    /// an operator has restored or dropped them since. Each comes with the predecessor that had it.
+    pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
+        let Some(own) = self.facts_of(cluster) else { return Vec::new() };
+        // Any client can create an empty database of that name.
+        let is_stray = |it: &Known| it.origin == Some(Origin::Created) && it.until_ms.is_none();
+        let has_had =
+            |name: &str| own.databases.iter().any(|it| it.has_had_name(name) && !is_stray(it));
+        let partial = own.restored_from.iter().filter(|it| it.is_partial);
+
+        let mut left = Vec::new();
+        for facts in partial.filter_map(|it| self.facts_of(&it.cluster)) {
+            for known in facts.archived.keys().filter_map(|id| facts.database(*id)) {
+                if known.until_ms.is_none() && !is_system(&known.name) && !has_had(&known.name) {
+                    left.push((known.name.as_str(), facts.cluster.as_str()));
+                }
+            }
+        }
+        left
+    }
+
+    pub(super) fn add_successions(&mut self) {
+        let mut claims = Vec::new();
+        for facts in self.facts.values() {
+            let name = facts.name.as_deref();
+            claims.push(Claim {
+                cluster: &facts.cluster,
+                name,
+                restored_from: &facts.restored_from,
+            });
+        }
+        let direct = successors(&claims, |it| self.has_gone_on(it));
+
+        let mut successions = BTreeMap::new();
+        for (predecessor, (successor, since_ms)) in &direct {
+            let mut clusters = BTreeSet::new();
+            let mut pending = vec![*successor];
+            while let Some(cluster) = pending.pop() {
+                if cluster != *predecessor && clusters.insert(cluster.to_owned()) {
+                    let recovered = self.facts.values().filter(|it| it.descends_from(cluster));
+                    pending.extend(recovered.map(|it| it.cluster.as_str()));
+                    pending.extend(direct.get(cluster).map(|(next, _)| *next));
+                }
+            }
+            let succession = Succession { clusters, since_ms: *since_ms };
+            successions.insert((*predecessor).to_owned(), Arc::new(succession));
+        }
+
+        for line in &mut self.lines {
+            line.succession = successions.get(line.cluster()).cloned();
+        }
+        self.successions = successions;
+    }
+
+    /// Returns the time from which `later` has stood in the place of `earlier`, if it does.
+    pub(super) fn succeeded_ms(&self, earlier: &str, later: &str) -> Option<u64> {
+        let succession = self.successions.get(earlier)?;
+        succession.clusters.contains(later).then_some(succession.since_ms)
+    }
+
+    /// True when one of the two clusters has succeeded the other, and `as_of` means `other`.
+    pub(super) fn yields_to(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
+        let lines = || self.lines_in(cluster).into_iter();
+        match (as_of, self.succeeded_ms(cluster, other), self.succeeded_ms(other, cluster)) {
+            (AsOf::Latest, Some(_), _) => true,
+            (AsOf::Time(ms), Some(since_ms), _) => {
+                since_ms <= ms && lines().all(|it| it.latest_ms() <= ms)
+            }
+            (AsOf::Time(ms), _, Some(since_ms)) => {
+                ms < since_ms && lines().all(|it| ms < it.first_ms())
+            }
+            _ => false,
+        }
+    }
+}
+
+impl Line {
+    /// Returns the time from which `cluster` has stood in the place of this line's, if it does.
+    #[doc(hidden)]
+    pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
+        let succession = self.succession.as_ref()?;
+        succession.clusters.contains(cluster).then_some(succession.since_ms)
+    }
+
+    #[doc(hidden)]
+    pub fn count_successors(&self) -> usize {
+        self.succession.as_ref().map_or(0, |it| it.clusters.len())
+    }
+
+    /// Like [`Survey::yields_to`], for two lines with one name. A version may be of either.
+    pub(super) fn yields_to(&self, other: &Line, as_of: AsOf) -> bool {
+        match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
+            // If the restore has failed for this database, a client may have created it empty.
+            (AsOf::Latest, Some(_), _) => other.origin().is_some_and(Origin::is_deliberate),
+            (AsOf::Time(ms), Some(since_ms), _) => since_ms <= ms && self.latest_ms() <= ms,
+            (AsOf::Time(ms), _, Some(since_ms)) => ms < since_ms && ms < self.first_ms(),
+            _ => false,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_one_heir_of_a_cluster_that_has_ended_is_its_successor() {
+        let from_a = [Predecessor {
+            cluster: "a".to_owned(),
+            commits: 9,
+            latest_ms: 4,
+            since_ms: 5,
+            is_partial: false,
+        }];
+        let heir = |cluster, name| Claim { cluster, name, restored_from: &from_a };
+        let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
+            clusters.push(Claim { cluster: "a", name: Some("production"), restored_from: &[] });
+            successors(&clusters, |_| has_gone_on).get("a").map(|(it, _)| (*it).to_owned())
+        };
+
+        assert_eq!(successor(vec![heir("b", Some("production"))], false).as_deref(), Some("b"));
+        assert_eq!(successor(vec![heir("b", None)], false).as_deref(), Some("b"));
+        assert_eq!(successor(vec![heir("b", None)], true), None);
+        assert_eq!(successor(vec![heir("b", Some("staging"))], false), None);
+        assert_eq!(successor(vec![heir("b", None), heir("c", None)], false), None);
+    }
+}

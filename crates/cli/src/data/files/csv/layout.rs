@@ -1,0 +1,420 @@
+//! Finds the separator, the title and the header of a CSV file in its first rows.
+
+use std::io::{BufRead, Read as _};
+
+use anyhow::{Result, bail};
+
+use quire_base::sql::lexer::is_any;
+
+use super::records::{Record, Records};
+use crate::data::files::column::{Column, Finder};
+use crate::data::files::field::{NULL, repeats};
+use crate::data::files::plan::Options;
+use crate::data::files::remarks::{Remark, excerpt};
+use crate::data::files::values::spelling::{self, Decimal};
+
+pub(crate) const SEPARATORS: [u8; 4] = *b",\t;|";
+
+const SAMPLE_BYTES: u64 = 1 << 20;
+const SAMPLE_ROWS: usize = 100;
+const TITLE_ROWS_MAX: usize = 30;
+
+/// What people write for a missing number or date.
+const GAPS: [&str; 12] =
+    ["", "-", "?", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "NaN", "nan"];
+
+pub(super) struct Layout {
+    pub separator: u8,
+    /// Line of the header, or else of the first row.
+    pub first_line: u64,
+    pub has_header: bool,
+    /// The rows above the header that are skipped, although the user has not asked for it.
+    pub titles: Vec<Record>,
+    /// The warning if `has_header` is a guess that the first rows speak against.
+    pub doubt: Option<Remark>,
+    /// True when the separator is a guess, and may be the decimal comma of the only column.
+    pub may_split_numbers: bool,
+}
+
+pub(super) fn separator_name(separator: u8) -> String {
+    if separator == b'\t' { "tab".to_owned() } else { format!("{:?}", char::from(separator)) }
+}
+
+/// `table` is empty for a new table.
+pub(super) fn detect(
+    input: &mut dyn BufRead,
+    table: &[Column],
+    options: &Options,
+) -> Result<Layout> {
+    let given_columns: Vec<Column> =
+        options.columns.iter().map(|name| Column::new(name, "")).collect();
+    let table = if given_columns.is_empty() { table } else { &given_columns };
+    let finder = Finder::new(table);
+
+    // Excel takes the separator from such a first line.
+    let hint = match input.fill_buf()? {
+        [b's' | b'S', b'e' | b'E', b'p' | b'P', b'=', separator, b'\r' | b'\n', ..] => {
+            Some(*separator)
+        }
+        _ => None,
+    };
+    let given = options.separator.or(hint);
+    let rows = options.skip.unwrap_or(hint.is_some().into());
+    let above = skip(Records::new(input, given.unwrap_or(b','), options), rows, options)?;
+    let mut text = Vec::new();
+    input.take(SAMPLE_BYTES).read_to_end(&mut text)?;
+    let read = |separator| Sample::read(&text, above, separator, (table, &finder), options);
+    let sample = match given {
+        Some(separator) => read(separator),
+        None => choose(SEPARATORS.map(read).into())?,
+    };
+    let titles =
+        if options.skip.is_some() || options.no_header { 0 } else { sample.titles(options)? };
+    let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
+    let first = sample.rows.get(titles).filter(|_| has_header);
+    let is_guess = !options.header && !options.no_header;
+    Ok(Layout {
+        doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
+        may_split_numbers: given.is_none()
+            && options.decimal == Some(Decimal::Comma)
+            && sample.may_split_numbers(titles + usize::from(has_header)),
+        separator: sample.separator,
+        first_line: first.map_or(above + 1, |row| row.line),
+        has_header,
+        titles: sample.rows[..titles].to_vec(),
+    })
+}
+
+/// Skips what stands above the table, and returns its number of lines.
+fn skip(mut records: Records<'_>, mut count: u64, options: &Options) -> Result<u64> {
+    let mut record = Record::default();
+    while options.as_sqlite3 && count > 0 && records.read(&mut record)? {
+        count -= u64::from(record.width() > 1 || record.field(0) != ("", false));
+    }
+    records.skip_to(records.line().saturating_add(count))?;
+    Ok(records.line() - 1)
+}
+
+/// Returns the sample with the right separator. The first sample has the comma.
+fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
+    // Each test keeps the samples with its highest score.
+    let tests: [fn(&Sample<'_>) -> usize; 9] = [
+        |it| (it.separator == b',' || it.splits()).into(),
+        |it| it.begins_with_exact_names().into(),
+        |it| it.rows.iter().take(TITLE_ROWS_MAX).map(|row| it.named(row)).max().unwrap_or(0),
+        |it| (it.width == it.table.len()).into(),
+        |it| it.splits().into(),
+        |it| it.rows.iter().filter(|row| row.width() == it.width.max(2)).count(),
+        |it| it.texts().all(|text| !text.contains('"')).into(),
+        |it| (it.separator == b'\t' || it.separator != b',' && it.has_decimal_commas()).into(),
+        |it| it.texts().filter(|text| is_data(text)).count(),
+    ];
+    for test in tests {
+        let best = samples.iter().map(test).max();
+        samples.retain(|sample| Some(test(sample)) == best);
+        if samples.len() == 1 {
+            return Ok(samples.remove(0));
+        }
+    }
+    let names: Vec<String> = samples.iter().map(|it| separator_name(it.separator)).collect();
+    bail!("the separator may be {}: name it with --separator", names.join(" or "))
+}
+
+/// True for a number or a date. Few columns have such a name.
+pub(crate) fn is_data(text: &str) -> bool {
+    [Decimal::Point, Decimal::Comma].iter().any(|it| spelling::number(text, Some(*it)).is_some())
+        || spelling::is_date(text)
+}
+
+/// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
+fn ends_with_series(row: &Record, next: &Record) -> bool {
+    let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
+    if series.len() < 2 {
+        return false;
+    }
+    if series.iter().all(|text| spelling::is_date(text)) {
+        // Two dates may be the start and the end of something.
+        return series.len() > 2 || !next.filled().any(spelling::is_date);
+    }
+
+    let parse = |text: &&str| text.replacen(',', ".", 1).parse::<f64>().ok();
+    let Some(numbers) = series.iter().map(parse).collect::<Option<Vec<f64>>>() else {
+        return false;
+    };
+
+    // A few numbers of a row are often in order by chance. Those of a header have even steps, as
+    // in `0,1,2`, or else follow a label and lie close together.
+    let step = numbers[1] - numbers[0];
+    let is_even = numbers.windows(2).all(|pair| pair[1] - pair[0] == step);
+    let has_label = row.filled().count() > series.len();
+    let is_rising = numbers.is_sorted_by(|a, b| a < b);
+    match numbers[..] {
+        [first, _] if !has_label => first == 0.0 && step == 1.0,
+        [first, second] => is_rising && second <= 2.0 * first && step.fract() == 0.0,
+        _ if !has_label => is_even && is_rising,
+        _ => is_rising || numbers.is_sorted_by(|a, b| a > b),
+    }
+}
+
+fn is_year(text: &str) -> bool {
+    text.parse().is_ok_and(|year: u16| (1900..2100).contains(&year))
+}
+
+/// True for a row such as `Product,2024`: all its data are years, and no year stands below them.
+fn has_own_years(row: &Record, others: &[Record]) -> bool {
+    let has_year = |row: &Record, at: usize| is_year(row.field(at).0.trim());
+    let mut data = (0..row.width()).filter(|at| is_data(row.field(*at).0.trim())).peekable();
+    data.peek().is_some()
+        && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
+}
+
+/// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below it.
+fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
+    let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
+    let is_boolean = |text: &str| is_any(text, &["true", "false"]);
+    let has_digit = |text: &str| text.contains(|c: char| c.is_ascii_digit());
+    let marks = |text: &str| text.chars().filter(|c| !c.is_alphanumeric()).collect::<String>();
+
+    let name = first.field(field).0;
+    let is_alike = |text: &str| {
+        let is_same_code = has_digit(name) && has_digit(text) && marks(name) == marks(text);
+        is_same_code || is_address(name) && is_address(text) || is_boolean(name) && is_boolean(text)
+    };
+    2 * others.iter().filter(|row| is_alike(row.field(field).0)).count() > others.len()
+}
+
+/// The first rows that are not empty, as one separator splits them.
+struct Sample<'a> {
+    table: &'a [Column],
+    finder: &'a Finder,
+    separator: u8,
+    rows: Vec<Record>,
+    /// The width that has the most fields.
+    width: usize,
+}
+
+impl<'a> Sample<'a> {
+    fn read(
+        mut text: &[u8],
+        above: u64,
+        separator: u8,
+        (table, finder): (&'a [Column], &'a Finder),
+        options: &Options,
+    ) -> Self {
+        let options = Options { as_sqlite3: true, ..options.clone() };
+        let mut records = Records::new(&mut text, separator, &options);
+        let (mut rows, mut record) = (Vec::new(), Record::default());
+        // If this separator is chosen, the first pass reports the error.
+        while rows.len() < SAMPLE_ROWS && records.read(&mut record).unwrap_or(false) {
+            record.line += above;
+            rows.extend((!record.is_empty()).then(|| record.clone()));
+        }
+        let widths = || rows.iter().map(Record::width);
+        let width = widths().max_by_key(|width| widths().filter(|it| it == width).sum::<usize>());
+        Sample { table, finder, separator, width: width.unwrap_or(1), rows }
+    }
+
+    fn splits(&self) -> bool {
+        self.width > 1 || self.rows.first().is_some_and(|row| row.width() > 1)
+    }
+
+    fn texts(&self) -> impl Iterator<Item = &str> {
+        self.rows.iter().flat_map(Record::filled)
+    }
+
+    fn begins_with_exact_names(&self) -> bool {
+        self.rows.first().is_some_and(|row| row.texts().eq(self.table.iter().map(|it| &it.name)))
+    }
+
+    fn has_decimal_commas(&self) -> bool {
+        self.texts().filter(|text| text.contains(',')).all(is_data)
+    }
+
+    /// True when each row from `first` on may be one number, as in `2,75`.
+    fn may_split_numbers(&self, first: usize) -> bool {
+        let is_number = |row: &Record| {
+            let text = row.texts().collect::<Vec<_>>().join(",");
+            spelling::number(&text, Some(Decimal::Comma)).is_some()
+        };
+        let rows = self.rows.get(first..).unwrap_or_default();
+        self.separator == b',' && self.width == 2 && !rows.is_empty() && rows.iter().all(is_number)
+    }
+
+    /// Counts the fields that name a column of the table.
+    fn named(&self, row: &Record) -> usize {
+        row.texts().filter(|text| self.finder.find(text).is_some()).count()
+    }
+
+    fn show(&self, at: usize) -> String {
+        excerpt(&self.rows[at].shown())
+    }
+
+    /// True when a field has a word in row `at`, and numbers or dates in most rows below.
+    fn heads_data(&self, at: usize, field: usize) -> bool {
+        let name = self.rows.get(at).map_or("", |row| row.field(field).0.trim());
+        !name.is_empty() && !is_data(name) && self.has_data_below(at, field)
+    }
+
+    fn has_data_below(&self, at: usize, field: usize) -> bool {
+        let texts = self.rows.iter().skip(at + 1).map(|row| row.field(field).0.trim());
+        let votes =
+            texts.filter(|text| !text.is_empty()).map(|it| if is_data(it) { 1 } else { -1 });
+        votes.sum::<i32>() > 0
+    }
+
+    /// True when only the first field of the first row is empty, as above the index of a data frame.
+    fn begins_with_index(&self) -> bool {
+        let Some((first, others)) = self.rows.split_first() else { return false };
+        let has_index = |row: &Record| !row.field(0).0.is_empty();
+        !has_index(first)
+            && first.filled().count() + 1 == self.width
+            && others.iter().all(has_index)
+    }
+
+    /// True when the first row has only words, and each other row has more fields that are empty.
+    fn has_spare_fields(&self) -> bool {
+        let Some((first, others)) = self.rows.split_first() else { return false };
+        let is_full = first.width() > 1 && first.filled().count() == first.width();
+        let is_spare =
+            |row: &Record| row.width() > first.width() && row.used_width() <= first.width();
+        is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
+    }
+
+    /// Returns a warning if row `at` looks like the opposite of what it was taken for.
+    fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
+        let (first, others) = self.rows.get(at..)?.split_first()?;
+        if !has_header {
+            let is_like_header =
+                ends_with_series(first, others.first()?) || has_own_years(first, others);
+            return is_like_header.then_some(Remark::NoHeader);
+        }
+
+        // A name seldom comes again in its own column, unless the whole header does.
+        let repeats_a_name = |row: &Record| {
+            let pairs = first.texts().zip(row.texts()).filter(|(name, _)| !name.trim().is_empty());
+            let same = pairs.filter(|(name, text)| repeats(text, name)).count();
+            same > 0 && same < first.filled().count()
+        };
+        // Such a word may stand in place of a number, and so may `<5`.
+        let is_gap = |field: usize| {
+            let text = first.field(field).0.trim();
+            GAPS.contains(&text) || spelling::is_like_number(text)
+        };
+        let heads_data = || (0..first.width()).any(|it| !is_gap(it) && self.heads_data(at, it));
+        // `--columns` may rename a header, or name the columns of a file without one. A value can
+        // be the name of its column, as in `1001,Paid,19.99`.
+        if !options.columns.is_empty() && self.named(first) < first.filled().count() {
+            return (first.filled().any(is_data) || !heads_data()).then_some(Remark::Header);
+        }
+
+        // The index of a data frame has no name either.
+        let first_named = usize::from(self.begins_with_index());
+        let lacks_a_value =
+            (first_named..first.width()).any(|it| is_gap(it) && self.has_data_below(at, it));
+        let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
+        let is_like_data = others.iter().any(repeats_a_name)
+            || lacks_a_value
+            || first.filled().any(|name| GAPS.contains(&name))
+            || (0..first.width()).any(|field| is_like_values(first, others, field));
+
+        let is_unproven = self.table.is_empty() && !options.as_sqlite3;
+        (is_unproven && (has_null || is_like_data && !heads_data())).then_some(Remark::Header)
+    }
+
+    /// Counts the rows above the header. Such a row fills at most half of the columns.
+    fn titles(&self, options: &Options) -> Result<usize> {
+        let usual = self.rows.iter().filter(|row| row.width() == self.width);
+        let filled = usual.map(|row| row.filled().count()).max().unwrap_or(0);
+        let is_full = |row: &Record| row.width() == self.width && 2 * row.filled().count() > filled;
+        let top = &self.rows[..self.rows.len().min(TITLE_ROWS_MAX)];
+        let Some(at) = top.iter().position(is_full) else { return Ok(0) };
+        if self.named(&top[0]) == self.width || self.begins_with_index() || self.has_spare_fields()
+        {
+            return Ok(0);
+        }
+        let doubt = |at: usize| {
+            let (title, line) = (self.show(0), top[at].line);
+            bail!(
+                "line {} ({title}) may be a title above the header in line {line}: then use --skip \
+                 {}, and else --skip 0, perhaps with another --separator",
+                top[0].line,
+                line - 1
+            )
+        };
+        let has_words = |at: usize| is_full(&top[at]) && !top[at].filled().any(is_data);
+        let heads_data = |at: usize| (0..self.width).any(|field| self.heads_data(at, field));
+        let follows_gap = |at: usize| at > 0 && top[at].line > top[at - 1].line + 1;
+        let is_named = |at: usize| filled > 1 && self.named(&top[at]) >= filled;
+        let is_header = |at: &usize| is_named(*at) || has_words(*at) && heads_data(*at);
+        // A line such as `Exported,2026-01-31` is as full as a row of a narrow table.
+        if let Some(later) = (at..top.len()).find(is_header).filter(|later| *later > at)
+            && (is_named(later) || self.table.is_empty() && follows_gap(later))
+        {
+            return doubt(later);
+        }
+        // A header with a column too few is no title.
+        let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
+        let is_comment = top[0].field(0).0.starts_with('#');
+        // Several rows with several fields may be data.
+        let is_table = top[..at].iter().filter(|row| row.width() > 1).count() > 1 && !is_comment;
+        let is_plain = |at: &usize| is_full(&top[*at]) && !top[*at].field(0).0.starts_with("# ");
+        match at {
+            0 if self.width == 1 && self.table.is_empty() && !options.as_sqlite3 => {
+                let next = (1..top.len()).find(is_plain);
+                next.filter(|it| {
+                    has_words(*it) && (!is_plain(&0) || top[*it].line > top[0].line + 1)
+                })
+                .map_or(Ok(0), doubt)
+            }
+            // A spreadsheet pads a title with empty fields.
+            0 if self.table.is_empty()
+                && !options.as_sqlite3
+                && top[0].field(self.width - 1) == ("", false)
+                && top
+                    .get(1)
+                    .is_some_and(|next| next.filled().count() > top[0].filled().count())
+                && has_words(1) =>
+            {
+                doubt(1)
+            }
+            0 => Ok(0),
+            _ if is_table
+                && has_words(at)
+                && (is_named(at) || heads_data(at) || follows_gap(at)) =>
+            {
+                doubt(at)
+            }
+            _ if is_named(at) => Ok(at),
+            _ if !has_words(at) || !is_short => Ok(0),
+            _ if !self.table.is_empty() => Ok(if self.named(&top[at]) > 1 { at } else { 0 }),
+            _ if heads_data(at) || follows_gap(at) || is_comment => Ok(at),
+            _ if top[0].width() != self.width && top[0].filled().count() > 1 => Ok(0),
+            _ => doubt(at),
+        }
+    }
+
+    fn is_header(&self, at: usize, options: &Options) -> Result<bool> {
+        let Some(row) = self.rows.get(at) else { return Ok(self.table.is_empty()) };
+        let mut data = row.filled().filter(|text| is_data(text)).peekable();
+        let has_data = data.peek().is_some();
+        let heads_data = (0..row.width()).any(|field| self.heads_data(at, field));
+        let is_sure = if self.table.is_empty() {
+            if options.as_sqlite3 || !has_data {
+                return Ok(true);
+            }
+            !data.all(is_year) && !heads_data && !self.begins_with_index()
+        } else if self.named(row) > 0 {
+            return Ok(true);
+        } else {
+            has_data || options.as_sqlite3 && (options.skip.is_some() || !heads_data)
+        };
+        if is_sure {
+            return Ok(false);
+        }
+        let (line, shown) = (row.line, self.show(at));
+        bail!(
+            "line {line} ({shown}) may be a header or data: use --header or --no-header; fields \
+             without the name of a column are taken by position, unless you add --columns"
+        )
+    }
+}

@@ -1,0 +1,407 @@
+//! The rows of data in a CSV file: without its title, header, empty rows and last notes.
+//!
+//! *Invariant*: a row that has a value beyond the last column, or that lacks a column, is refused
+//! unless the user has allowed it.
+
+use std::io::BufRead;
+use std::ops::Range;
+
+use anyhow::{Result, anyhow, bail};
+
+use quire_text::Line;
+
+use super::layout::{self, Layout, separator_name};
+use super::records::{Record, Records};
+use super::skipped::{self, is_note, is_ruler};
+use super::totals::Totals;
+use crate::data::files::column::Column;
+use crate::data::files::field;
+use crate::data::files::plan::{Open, Options};
+use crate::data::files::remarks::{Remark, Remarks};
+
+/// Most rows at the end of a file that are taken for notes.
+const NOTES_MAX: usize = 30;
+
+type Visit<'a> = &'a mut dyn FnMut(&Record, &mut Remarks) -> Result<()>;
+
+pub(super) struct CsvFile {
+    pub layout: Layout,
+    pub options: Options,
+    /// The header, or else the first row. It has no fields if the file is empty.
+    pub first: Record,
+    /// Number of columns.
+    pub width: usize,
+    /// Number of columns without the nameless ones at the end of the header.
+    width_min: usize,
+    /// The line at which `--skip-last` begins.
+    end_line: u64,
+}
+
+impl CsvFile {
+    pub(crate) fn new(open: Open<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
+        let layout = layout::detect(&mut *open()?, table, options)?;
+        let mut first = Record::default();
+        {
+            let mut input = open()?;
+            let mut records = Records::new(&mut *input, layout.separator, options);
+            records.skip_to(layout.first_line)?;
+            while records.read(&mut first)? && first.is_empty() {}
+        }
+        if first.is_empty() && !options.all_rows {
+            first = Record::default();
+        }
+        if first.width() == 0 && (!options.as_sqlite3 || table.is_empty()) {
+            match options.skip {
+                Some(skip @ 1..) => bail!("--skip {skip} leaves no row of the file"),
+                _ => bail!("the file is empty"),
+            }
+        }
+
+        let mut end_line = u64::MAX;
+        if options.skip_last > 0 {
+            let last = last_line(&mut *open()?, layout.separator)?;
+            end_line = (last + 1).saturating_sub(options.skip_last);
+            if end_line <= first.line {
+                bail!("--skip-last {} leaves no row of the file", options.skip_last);
+            }
+        }
+
+        let (width, width_min) = match options.columns.len() {
+            0 if layout.has_header => (first.width(), first.used_width().max(2).min(first.width())),
+            0 => (first.width(), first.width()),
+            given => (given, given),
+        };
+        let options = Options {
+            trim: options.trim || is_padded(&first, &layout, options),
+            quotes_all: quotes_all(&first, &layout),
+            ..options.clone()
+        };
+        let mut file = CsvFile { layout, options, first, width, width_min, end_line };
+        if file.options.pad && file.options.columns.is_empty() {
+            file.width = file.widest(&mut *open()?)?;
+        }
+        Ok(file)
+    }
+
+    fn widest(&self, input: &mut dyn BufRead) -> Result<usize> {
+        let mut records = Records::new(input, self.layout.separator, &self.options);
+        let mut record = Record::default();
+        let mut widest = self.width;
+        records.skip_to(self.layout.first_line)?;
+        while records.line() < self.end_line && records.read(&mut record)? {
+            widest = widest.max(record.used_width());
+        }
+        Ok(widest)
+    }
+
+    pub(crate) fn detected(&self) -> Vec<String> {
+        let Layout { separator, first_line, has_header, .. } = &self.layout;
+        let mut all = vec!["CSV".to_owned(), format!("separator {}", separator_name(*separator))];
+        all.push(if *has_header {
+            format!("header in line {first_line}")
+        } else {
+            "no header".into()
+        });
+        if self.end_line != u64::MAX {
+            all.push(format!("skipped all from line {}", self.end_line));
+        }
+        all.extend(self.options.trim.then(|| "blanks around values removed".to_owned()));
+        all
+    }
+
+    /// Fails if the lines of `--skip-last` begin within `last`, the last row that was read.
+    fn check_not_split(&self, last: &Record) -> Result<()> {
+        // A line end that stands for an escape is no line of the file.
+        let line_ends: usize = last.texts().map(|text| text.matches('\n').count()).sum();
+        let further_lines = last.line + 1..=last.line + line_ends as u64;
+        if further_lines.contains(&self.end_line) && !self.options.escapes {
+            bail!(
+                "--skip-last counts lines, and would split the row that begins in line {}: \
+                 --skip-last {} leaves out that whole row",
+                last.line,
+                self.options.skip_last + (self.end_line - last.line)
+            );
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with each row of data.
+    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: Visit<'_>) -> Result<Remarks> {
+        let CsvFile { layout, options, first, .. } = self;
+        let mut records = Records::new(input, layout.separator, options);
+        let mut record = Record::default();
+        let mut remarks = Remarks::default();
+        for title in &layout.titles {
+            remarks.add(Remark::Title, None, title.line, &title.shown());
+        }
+        if layout.may_split_numbers {
+            remarks.add(Remark::Separator, None, first.line, "");
+        }
+        if let Some(doubt) = layout.doubt {
+            remarks.add(doubt, None, first.line, &first.shown());
+        }
+
+        records.skip_to(layout.first_line)?;
+        if layout.has_header {
+            records.read(&mut record)?;
+            if let Some(name) = options.moved_name(first.texts()) {
+                remarks.add(Remark::MovedName, None, first.line, name);
+            }
+        }
+        skipped::first_rows(&mut records, options.skip_first, &mut remarks)?;
+
+        let may_repeat = layout.has_header && !options.all_rows;
+        let is_telling = field::is_telling(first.texts());
+        // With one column, an empty line is NULL if a row follows.
+        let mut gap = None;
+        let mut totals = Totals::default();
+        let mut notes: Option<Range<u64>> = None;
+        let mut first_width = None;
+        let mut is_uneven = false;
+        while records.line() < self.end_line && records.read(&mut record)? {
+            let line = record.line;
+            let width = record.width();
+            if record.is_empty() && !(options.all_rows && width == self.width) {
+                if (width, self.width) == (1, 1) && !options.keeps_text {
+                    gap.get_or_insert(line);
+                } else if width > 1 || self.width == 1 {
+                    remarks.add(Remark::EmptyRow, None, line, "");
+                }
+                continue;
+            }
+            for line in gap.take().unwrap_or(line)..line {
+                // With escapes, an empty field is the empty text.
+                if !options.escapes {
+                    remarks.add(Remark::NullRow, None, line, "");
+                }
+                visit(&Record::empty(line), &mut remarks)?;
+            }
+
+            if width != self.width {
+                let is_short = width < self.width_min && !options.pad;
+                if is_short || record.used_width() > self.width {
+                    // Notes stand below rows. Without any, the short lines are the data.
+                    let notes =
+                        first_width.and_then(|_| self.lines_of_notes(&record, &mut records));
+                    return Err(self.wrong_width(&record, notes));
+                }
+            }
+            if may_repeat && self.has_names_of_header(&record) {
+                if is_telling {
+                    self.check_order_of_header(&record)?;
+                    remarks.add(Remark::RepeatedHeader, None, line, "");
+                    continue;
+                }
+                remarks.add(Remark::LikeHeader, None, line, &record.shown());
+            }
+
+            if first_width.is_none() && is_ruler(&record) {
+                remarks.add(Remark::Ruler, None, line, "");
+            }
+            is_uneven |= *first_width.get_or_insert(width) != width;
+            self.remark_on(&record, &mut remarks);
+            totals.add(&record);
+            // A spreadsheet pads a note below the table with empty fields.
+            notes = match notes {
+                _ if self.width == 1 || record.used_width() > 1 => None,
+                Some(lines) => Some(lines.start..line + 1),
+                None => is_note(record.field(0).0).then_some(line..line + 1),
+            };
+            visit(&record, &mut remarks)?;
+        }
+
+        self.check_not_split(&record)?;
+        for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
+            remarks.add(Remark::EmptyRow, None, line, "");
+        }
+        let width_min = match first_width {
+            _ if options.pad => 1,
+            // If several short lines are all that the file has, they may be its rows.
+            None if options.skip_last > 1 => self.width_min.min(2),
+            _ => self.width_min,
+        };
+        let totals_line = totals.line;
+        skipped::last_lines(&mut records, width_min, totals, &mut remarks);
+        for line in notes.unwrap_or_default() {
+            remarks.add(Remark::Footnotes, None, line, "");
+        }
+        if let Some(line) = totals_line {
+            remarks.add(Remark::Totals, None, line, "");
+        }
+        // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
+        if is_uneven {
+            remarks.change(Remark::EmptyFields, (!options.pad).then_some(Remark::UnevenRows));
+        }
+        Ok(remarks)
+    }
+
+    /// Adds the remarks about the shape of one row.
+    fn remark_on(&self, record: &Record, remarks: &mut Remarks) {
+        let CsvFile { layout, options, first, width, .. } = self;
+        if record.width() > *width || record.width() < *width && !options.pad {
+            remarks.add(Remark::EmptyFields, None, record.line, "");
+        }
+
+        let is_widened = *width > first.width() && options.columns.is_empty();
+        if is_widened && layout.has_header && record.used_width() > first.width() {
+            remarks.add(Remark::LongRows, None, record.line, "");
+        }
+
+        if record.spans_lines
+            && let Some(text) = record.texts().find(|text| self.holds_rows(text))
+        {
+            remarks.add(Remark::MergedRows, None, record.line, text);
+        }
+    }
+
+    fn repeats_header(&self, record: &Record) -> bool {
+        self.first.texts().enumerate().all(|(at, name)| field::repeats(record.field(at).0, name))
+    }
+
+    /// True when a row has the names of the header, in any order.
+    fn has_names_of_header(&self, record: &Record) -> bool {
+        self.repeats_header(record) || has_all(&self.first, record) && has_all(record, &self.first)
+    }
+
+    /// Fails if a repeated header has its names in another order.
+    fn check_order_of_header(&self, record: &Record) -> Result<()> {
+        if !self.repeats_header(record) {
+            bail!(
+                "line {} repeats the header in another order: import each part by itself, or use \
+                 --all-rows if the line is data",
+                record.line
+            );
+        }
+        Ok(())
+    }
+
+    /// True for a text as two stray quotes in one column would leave it.
+    fn holds_rows(&self, text: &str) -> bool {
+        let separators = text.matches(char::from(self.layout.separator)).count();
+        separators > 0 && separators == text.matches('\n').count() * (self.width - 1)
+    }
+
+    /// Returns the refusal of a row, with the option that fits it. `notes` is the number of lines
+    /// from there to the end, if they may be notes.
+    fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
+        let options = &self.options;
+        let is_bare = |at: &usize| !record.field(*at).1;
+        let bare = || (0..record.width()).filter(is_bare).map(|at| record.field(at).0.trim());
+        let has_single_quotes = options.quote.is_none()
+            && bare().any(|text| text.starts_with('\'') && !text.ends_with('\''))
+            && bare().any(|text| text.ends_with('\'') && !text.starts_with('\''));
+        let has_escape = !options.escapes && bare().any(|text| text.ends_with('\\'));
+
+        let cure = if has_single_quotes {
+            "if values are in single quotes, use --quote \"'\"".to_owned()
+        } else if has_escape {
+            "if \\ escapes a separator or a line end, use --escapes".to_owned()
+        } else if self.width == 1 && self.layout.separator == b',' {
+            "use --separator tab if the file has one column, or else --pad".to_owned()
+        } else if record.width() > self.width && options.columns.is_empty() {
+            "put a value with the separator in quotes, or use --pad if the row has more columns"
+                .to_owned()
+        } else if record.width() > self.width {
+            "put a value with the separator in quotes, or name more columns".to_owned()
+        } else if let Some(lines) = notes {
+            let skip =
+                format!("--skip-last {} if the file ends with notes", lines + options.skip_last);
+            let pad = "--pad if values are missing and the file is not cut short";
+            if is_note(record.field(0).0) {
+                format!("use {skip}, or {pad}")
+            } else {
+                format!("use {pad}, or {skip}")
+            }
+        } else {
+            "use --pad if its last values are missing".to_owned()
+        };
+
+        let expected = match options.columns.len() {
+            0 => format!("line {} has {}", self.first.line, self.first.width()),
+            given => format!("--columns names {given}"),
+        };
+        anyhow!("{}, but {expected}: {cure}", self.describe(record))
+    }
+
+    /// Returns the number of lines from `record` to the end, if they may be notes.
+    fn lines_of_notes(&self, record: &Record, rest: &mut Records<'_>) -> Option<u64> {
+        let last_line_of = |record: &Record| {
+            record.line + record.texts().map(|text| text.matches('\n').count() as u64).sum::<u64>()
+        };
+        let mut last = last_line_of(record);
+        let mut next = Record::default();
+        for _ in 0..NOTES_MAX {
+            if rest.line() >= self.end_line || !rest.read(&mut next).ok()? {
+                let lines = last - record.line + 1;
+                // Short lines that outnumber the rows above them are rather the data.
+                let are_few = self.first.line + lines < record.line;
+                return (are_few || is_note(record.field(0).0)).then_some(lines);
+            }
+            if !next.is_empty() {
+                if next.width() >= self.width_min {
+                    return None;
+                }
+                last = last_line_of(&next);
+            }
+        }
+        None
+    }
+
+    pub(super) fn describe(&self, record: &Record) -> String {
+        let (line, width) = (record.line, record.width());
+        let plural = if width == 1 { "" } else { "s" };
+        let separator = separator_name(self.layout.separator);
+        format!("line {line} has {width} column{plural} (separator {separator})")
+    }
+}
+
+/// True when blanks around names, or after each separator, show that such blanks are layout.
+fn is_padded(first: &Record, layout: &Layout, options: &Options) -> bool {
+    if layout.has_header {
+        let mut fields = (0..first.width()).map(|at| first.field(at));
+        return fields.any(|(name, is_quoted)| !is_quoted && name.trim() != name);
+    }
+    !options.as_sqlite3 && first.width() > 2 && first.texts().skip(1).all(|it| it.starts_with(' '))
+}
+
+/// True when the first row has quotes around all fields, also around one that needs none.
+fn quotes_all(first: &Record, layout: &Layout) -> bool {
+    let needs_none = |text: &str| {
+        if layout.has_header { field::is_word(text) } else { layout::is_data(text) }
+    };
+    (0..first.used_width()).all(|at| first.field(at).1) && first.texts().any(needs_none)
+}
+
+/// Returns the last line that has more than blanks and separators.
+fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
+    let mut line = Line::default();
+    let mut last = 0;
+    loop {
+        let chunk = str::from_utf8(input.fill_buf()?)?;
+        if chunk.is_empty() {
+            return Ok(last);
+        }
+        let is_blank = |c: char| {
+            c.is_whitespace() || c == char::from(separator) || quire_text::is_invisible(c)
+        };
+        let (filled, blank) = chunk.split_at(chunk.trim_end_matches(is_blank).len());
+        line.pass(filled.as_bytes());
+        if !filled.is_empty() {
+            last = line.number();
+        }
+        line.pass(blank.as_bytes());
+
+        let bytes = chunk.len();
+        input.consume(bytes);
+    }
+}
+
+/// True when `record` has each text of `other` as often as that, at any positions. Empty fields may
+/// differ in number.
+fn has_all(record: &Record, other: &Record) -> bool {
+    let count = |of: &Record, text: &str| of.texts().filter(|it| field::repeats(text, it)).count();
+    other.texts().all(|text| match count(record, text) {
+        0 => false,
+        times => text.is_empty() || times == count(other, text),
+    })
+}

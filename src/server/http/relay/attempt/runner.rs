@@ -1,0 +1,263 @@
+//! The leader's side of a request to which a follower has given a request id.
+//!
+//! A single statement stores its result as any statement with an id does. A transaction stores the
+//! answers of all its statements at COMMIT. Its repeat gets these answers one by one, inside an
+//! empty transaction, so each protocol writes the same answer as for the first attempt.
+//!
+//! *Invariant*: the request writes only in the transaction that carries its id. The answer to a
+//! repeat counts only if that transaction has committed, now or before.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::member::Failure;
+use crate::member::session::Answer;
+use crate::server::client::{ClientError, Once};
+use crate::server::http::relay::repeat::Effect;
+use crate::server::http::request::HttpRequest;
+use crate::server::http::sink::{JsonSink, RowForm};
+use crate::server::http::statement::{JsonSession, sql_error};
+use crate::sqlite::{Ran, Request, Value};
+use quire_base::sql::{self, Verb};
+use quire_base::{Permission, limits};
+
+use super::{RunningAttempt, Verdict};
+
+/// Largest outcome of a transaction. The rest of a stored result is for its head.
+const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
+
+type Slice = Result<Answer<JsonSink>, ClientError>;
+
+/// Stored answer of one statement of a transaction. docs/format.md shows the JSON.
+#[derive(Serialize, Deserialize)]
+struct StoredAnswer {
+    #[serde(rename = "h")]
+    text_hash: u32,
+    /// The columns and the rows, as the request's protocol writes them.
+    #[serde(rename = "c", default, skip_serializing_if = "String::is_empty")]
+    columns: String,
+    #[serde(rename = "r", default, skip_serializing_if = "String::is_empty")]
+    rows: String,
+    #[serde(rename = "w")]
+    wrote: bool,
+    /// `last_insert_rowid()`, `changes()` and the growth of `total_changes()`.
+    #[serde(rename = "n")]
+    counts: (i64, u64, u64),
+}
+
+fn hash_of(sql: &str) -> u32 {
+    (xxh3_64(sql.as_bytes()) >> 32) as u32
+}
+
+enum Stage {
+    /// No statement has carried the id yet. `None` if the id is for another history.
+    Unused(Option<Once>),
+    /// The transaction runs. Has its answers as lines of JSON, or `None` if they cannot be stored.
+    Recording(Option<Vec<u8>>),
+    /// The transaction was committed before. Has the answers that are still due.
+    Replaying(std::vec::IntoIter<StoredAnswer>),
+    Spent,
+}
+
+/// Runs the statements of an attempt in a session.
+pub(crate) struct AttemptRunner {
+    running: Arc<RunningAttempt>,
+    stage: Stage,
+    /// True for a first attempt in a database that has no page yet.
+    finds_no_page: bool,
+}
+
+impl AttemptRunner {
+    /// Returns `None` unless the request has an id of a follower.
+    pub(crate) fn of(call: &HttpRequest, session: &JsonSession) -> Option<Box<AttemptRunner>> {
+        let running = call.running_attempt()?;
+        let once = running.attempt.key.once(call, session.session.database_id()).ok();
+        let database = call.database().ok().and_then(|name| call.member().find_database(&name));
+        let is_empty = database.is_some_and(|it| it.store().head().page_count == 0);
+        let finds_no_page = is_empty && !running.attempt.is_repeat;
+        Some(Box::new(AttemptRunner { running, stage: Stage::Unused(once), finds_no_page }))
+    }
+
+    /// Begins a statement, like [`JsonSession::start`].
+    pub(crate) async fn start(
+        &mut self,
+        session: &mut JsonSession,
+        sql: &str,
+        params: Vec<Value>,
+        sink: JsonSink,
+    ) -> Slice {
+        let effect = Effect::of(sql);
+        if !session.session.client_has_transaction() && !matches!(self.stage, Stage::Unused(_)) {
+            self.stage = Stage::Spent;
+        }
+        match (&mut self.stage, effect) {
+            (_, Effect::Setting | Effect::Rollback) => session.start_into(sql, params, sink).await,
+            (Stage::Unused(once), Effect::Write | Effect::Begin) => {
+                // The id must not write the first page, because that page fixes `auto_vacuum`. The
+                // follower then sends the request without an id.
+                let once = once.filter(|_| !self.finds_no_page || writes_first_page(sql));
+                self.stage = Stage::Spent;
+                let answer = match once {
+                    Some(once) if effect == Effect::Begin => {
+                        self.begin(session, once, sql, sink).await
+                    }
+                    Some(once) => self.write(session, once, sql, params, sink).await,
+                    None => Err(forgotten()),
+                };
+                if matches!(&answer, Err(ClientError::Failed(Failure::Sql(error)))
+                    if error.code == Request::FORGOTTEN)
+                {
+                    *self.running.verdict.lock() = Verdict::Forgotten;
+                }
+                answer
+            }
+            (Stage::Recording(_) | Stage::Replaying(_), Effect::Commit) => {
+                self.commit(session, sql, sink).await
+            }
+            (Stage::Recording(lines), _) => {
+                let answer = session.start_into(sql, params, sink).await;
+                record(lines, sql, &answer);
+                answer
+            }
+            (Stage::Replaying(answers), _) => {
+                let answer = replay(answers.next(), session, sql, sink);
+                if answer.is_err() {
+                    self.stage = Stage::Spent;
+                }
+                answer
+            }
+            (Stage::Unused(_) | Stage::Spent, Effect::Read | Effect::Commit) => {
+                session.start_into(sql, params, sink).await
+            }
+            // The follower has judged that the request has no such statement. If one ran without
+            // the id, a repeat would run it again.
+            (Stage::Unused(_) | Stage::Spent, _) => {
+                Err(sql_error(ffi::SQLITE_ABORT, "the transaction of this request has ended"))
+            }
+        }
+    }
+
+    /// Runs a statement that is a transaction of its own.
+    async fn write(
+        &self,
+        session: &mut JsonSession,
+        once: Once,
+        sql: &str,
+        params: Vec<Value>,
+        mut sink: JsonSink,
+    ) -> Slice {
+        // The client has not asked for an id, so the limit of stored results must not fail it.
+        sink.needs_stored_rows = false;
+        session.once = Some(once);
+        let answer = session.start_into(sql, params, sink).await?;
+        *self.running.verdict.lock() = Verdict::Committed;
+        Ok(answer)
+    }
+
+    async fn begin(
+        &mut self,
+        session: &mut JsonSession,
+        once: Once,
+        sql: &str,
+        sink: JsonSink,
+    ) -> Slice {
+        // With the write slot, no other attempt can commit between the lookup and the snapshot.
+        let may_write = session.session.permission() > Permission::Read;
+        let begin = if may_write { "BEGIN IMMEDIATE" } else { sql };
+        session.once = Some(once);
+        match session.start_into(begin, Vec::new(), sink).await {
+            Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
+                // An outcome that could not be stored is empty, so it lacks the answer to BEGIN.
+                let answers = serde_json::Deserializer::from_slice(&outcome).into_iter();
+                let answers: Result<Vec<StoredAnswer>, _> = answers.collect();
+                let mut answers = answers.unwrap_or_default().into_iter();
+                let no_rows = session.sink(RowForm::None);
+                let answer = replay(answers.next(), session, sql, no_rows)?;
+
+                // The conditions of a batch ask whether a transaction is open.
+                let no_rows = session.sink(RowForm::None);
+                session.start_into("BEGIN", Vec::new(), no_rows).await?;
+                self.stage = Stage::Replaying(answers);
+                Ok(answer)
+            }
+            answer => {
+                let mut lines = Some(Vec::new());
+                record(&mut lines, sql, &answer);
+                self.stage = Stage::Recording(lines);
+                answer
+            }
+        }
+    }
+
+    async fn commit(&mut self, session: &mut JsonSession, sql: &str, sink: JsonSink) -> Slice {
+        match std::mem::replace(&mut self.stage, Stage::Spent) {
+            // The node has rolled the transaction back, and COMMIT reports the reason.
+            Stage::Recording(_) if !session.session.in_transaction() => {}
+            // The transaction of a reader carries no id.
+            Stage::Recording(_) if session.session.permission() == Permission::Read => {}
+            Stage::Recording(lines) => session.session.set_outcome(&lines.unwrap_or_default())?,
+            Stage::Replaying(answers) if answers.as_slice().is_empty() => {}
+            _ => return Err(forgotten()),
+        }
+        let answer = session.start_into(sql, Vec::new(), sink).await?;
+        *self.running.verdict.lock() = Verdict::Committed;
+        Ok(answer)
+    }
+}
+
+/// True if `sql` writes to an empty database whenever it succeeds.
+fn writes_first_page(sql: &str) -> bool {
+    let locks =
+        |word: &str| ["IMMEDIATE", "EXCLUSIVE"].iter().any(|it| it.eq_ignore_ascii_case(word));
+    match Verb::of(sql) {
+        Verb::Begin => sql::words(sql).any(locks),
+        verb => verb == Verb::Create,
+    }
+}
+
+fn forgotten() -> ClientError {
+    Failure::from(Request::forgotten()).into()
+}
+
+/// Adds an answer to `lines`. Drops them all if it is an error, or if they get too large.
+fn record(lines: &mut Option<Vec<u8>>, sql: &str, answer: &Slice) {
+    *lines = lines.take().and_then(|mut lines| {
+        let Ok(Answer::Done(ran, sink)) = answer else { return None };
+        // The repeat of a shortened result would pass for a whole one.
+        if sink.rows.len() > OUTCOME_BYTES_MAX || sink.rows_left_out > 0 {
+            return None;
+        }
+        let stored = StoredAnswer {
+            text_hash: hash_of(sql),
+            columns: String::from_utf8(sink.columns.clone()).ok()?,
+            rows: String::from_utf8(sink.rows.clone()).ok()?,
+            wrote: ran.wrote,
+            counts: (ran.last_insert_rowid, ran.changes, ran.total_changes),
+        };
+        serde_json::to_writer(&mut lines, &stored).ok()?;
+        lines.push(b'\n');
+        (lines.len() <= OUTCOME_BYTES_MAX).then_some(lines)
+    });
+}
+
+/// Gives a stored answer as that of `sql`. Fails if the answer belongs to another statement.
+fn replay(
+    stored: Option<StoredAnswer>,
+    session: &mut JsonSession,
+    sql: &str,
+    mut sink: JsonSink,
+) -> Slice {
+    let stored = stored.filter(|it| it.text_hash == hash_of(sql)).ok_or_else(forgotten)?;
+    sink.columns = stored.columns.into_bytes();
+    sink.rows = stored.rows.into_bytes();
+    let (last_insert_rowid, changes, total_changes) = stored.counts;
+    let ran =
+        Ran { wrote: stored.wrote, last_insert_rowid, changes, total_changes, ..Ran::default() };
+    if ran.wrote {
+        session.session.count_stored(sql, ran);
+    }
+    Ok(Answer::Done(ran, sink))
+}

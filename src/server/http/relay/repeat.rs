@@ -1,0 +1,193 @@
+//! Decides whether a follower may send a request again after the leader's answer was lost.
+//!
+//! *Invariant*: a request is [`Repeat::Freely`] only if it cannot commit, and [`Repeat::WithId`]
+//! only if all its writes are in one transaction. The functions are pure.
+
+use crate::sqlite::pragma;
+use crate::sqlite::tokens::tokens;
+use quire_base::sql::{self, Control, Verb};
+
+use crate::server::client::lone::foreign_keys::ClientKeys;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Repeat {
+    Never,
+    /// The request commits nothing.
+    Freely,
+    /// The client's `Idempotency-Key` prevents a second execution.
+    WithKey,
+    /// A request id of the follower prevents a second execution.
+    WithId,
+}
+
+/// What must hold for a statement to run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    Nothing,
+    /// The statement before it has succeeded.
+    Success,
+    /// A transaction is open.
+    Transaction,
+}
+
+/// What a statement means for a repeat.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Read,
+    /// Changes a setting of the session.
+    Setting,
+    Write,
+    Begin,
+    Commit,
+    Rollback,
+    /// Neither a stored answer nor a second execution can stand for the statement.
+    Other,
+}
+
+impl Effect {
+    pub(crate) fn of(sql: &str) -> Effect {
+        match sql::control(sql) {
+            Some(Control::Begin) => return Effect::Begin,
+            Some(Control::Commit) => return Effect::Commit,
+            Some(Control::Rollback) => return Effect::Rollback,
+            Some(Control::Savepoint | Control::Release) => return Effect::Other,
+            None => {}
+        }
+        match Verb::of(sql) {
+            Verb::Pragma if pragma::setting(sql).is_some() || pragma::is_harmless(sql) => {
+                Effect::Setting
+            }
+            Verb::Pragma | Verb::Vacuum => Effect::Other,
+            _ if sql::leaves_state(sql) || sql::is_blank(sql) => Effect::Other,
+            _ if sql::is_read_only(sql) => Effect::Read,
+            _ => Effect::Write,
+        }
+    }
+}
+
+/// Place of a statement in relation to the transaction of its request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    Before,
+    Inside,
+    After,
+}
+
+impl Repeat {
+    /// Judges the statements that a request runs in a new session.
+    pub(crate) fn of<'a>(statements: impl IntoIterator<Item = (&'a str, Needs)>) -> Repeat {
+        let mut phase = Phase::Before;
+        let mut may_write = false;
+        // True while the last statement can have run only inside the transaction.
+        let mut is_inside = false;
+        let mut writes = false;
+        let mut commits = false;
+        let mut reads_outside = false;
+        let mut forbids_writes = false;
+        let mut keys = ClientKeys::default();
+
+        for (sql, needs) in statements {
+            is_inside = needs == Needs::Transaction || (is_inside && needs == Needs::Success);
+            forbids_writes |=
+                pragma::setting(sql).is_some_and(|it| it.name() == "query_only" && it.is_on);
+            keys.follow(sql, phase == Phase::Inside);
+            match (phase, Effect::of(sql)) {
+                (_, Effect::Setting) | (Phase::Inside, Effect::Read) => {}
+                (_, Effect::Read) => reads_outside = true,
+                (Phase::Before, Effect::Write) => {
+                    writes = true;
+                    commits = true;
+                    phase = Phase::After;
+                }
+                (Phase::Before, Effect::Begin) => {
+                    may_write = is_plain_begin(sql);
+                    is_inside = true;
+                    phase = Phase::Inside;
+                }
+                // Any other write would commit by itself if BEGIN failed, or after a rollback.
+                (Phase::Inside, Effect::Write) if is_inside && may_write => writes = true,
+                (Phase::Inside, Effect::Commit) => {
+                    commits = true;
+                    phase = Phase::After;
+                }
+                (Phase::Inside | Phase::After, Effect::Rollback) => {
+                    phase = Phase::After;
+                }
+                _ => return Repeat::Never,
+            }
+        }
+
+        // The leader stores `PRAGMA foreign_keys` without an id. A late attempt would undo what the
+        // client has said since.
+        if !(writes && commits) {
+            if keys.has_spoken() { Repeat::Never } else { Repeat::Freely }
+        } else if keys.is_lone() || forbids_writes {
+            // With `query_only`, the session can store an id only at a COMMIT.
+            Repeat::Never
+        } else if reads_outside {
+            // The answer of such a read is not stored, and a second one would see the write.
+            Repeat::Never
+        } else {
+            Repeat::WithId
+        }
+    }
+
+    /// Judges statements that the node itself runs as one transaction.
+    pub(crate) fn of_transaction<'a>(statements: impl Iterator<Item = &'a str>) -> Repeat {
+        let all = ["BEGIN"].into_iter().chain(statements).chain(["COMMIT"]);
+        Repeat::of(all.map(|sql| (sql, Needs::Success)))
+    }
+}
+
+/// True if `BEGIN IMMEDIATE` can stand for this BEGIN.
+fn is_plain_begin(sql: &str) -> bool {
+    const MODES: [&str; 4] = ["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "CONCURRENT"];
+    let mut rest = tokens(sql::skip_blank(sql)).skip(1).peekable();
+    rest.next_if(|word| MODES.iter().any(|mode| mode.eq_ignore_ascii_case(word)));
+    rest.next_if(|word| word.eq_ignore_ascii_case("TRANSACTION"));
+    rest.all(|token| token == ";")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A statement with `>` before it runs only after a success, and one with `=` only in a
+    /// transaction.
+    #[test]
+    fn only_one_whole_transaction_gets_an_id() {
+        for (script, expected) in [
+            ("SELECT 1 | WITH a AS (SELECT 1) SELECT * FROM a", Repeat::Freely),
+            ("BEGIN TRANSACTION READONLY |>SELECT 1 |>COMMIT | ROLLBACK", Repeat::Freely),
+            ("BEGIN IMMEDIATE |>DELETE FROM t", Repeat::Freely),
+            ("WITH a AS (SELECT 1) DELETE FROM t", Repeat::WithId),
+            ("begin deferred; |>SELECT 1 |>DELETE FROM t |>COMMIT | ROLLBACK", Repeat::WithId),
+            ("PRAGMA foreign_keys=0 | BEGIN |=DROP TABLE t | END", Repeat::WithId),
+            ("DELETE FROM t |>DELETE FROM u", Repeat::Never),
+            ("SELECT count(*) FROM t | DELETE FROM t", Repeat::Never),
+            ("BEGIN | DELETE FROM t", Repeat::Never),
+            ("BEGIN | SELECT 1 |>DELETE FROM t |>COMMIT", Repeat::Never),
+            ("BEGIN |>DELETE FROM t |>COMMIT |>BEGIN |>DELETE FROM u |>COMMIT", Repeat::Never),
+            ("BEGIN |>ROLLBACK |>DELETE FROM t", Repeat::Never),
+            ("BEGIN READONLY |>DELETE FROM t |>COMMIT", Repeat::Never),
+            ("BEGIN |>CREATE TEMP TABLE t(a) |>COMMIT", Repeat::Never),
+            ("SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
+            ("PRAGMA user_version = 1", Repeat::Never),
+            ("PRAGMA foreign_keys = ON", Repeat::Never),
+            ("PRAGMA foreign_keys = OFF | SELECT 1", Repeat::Never),
+            ("DELETE FROM t | PRAGMA foreign_keys = ON", Repeat::Never),
+            ("PRAGMA foreign_keys = ON | DELETE FROM t", Repeat::WithId),
+            ("BEGIN |>DELETE FROM t |>PRAGMA query_only = 1 |>COMMIT", Repeat::Never),
+            ("PRAGMA query_only = 1 | SELECT 1", Repeat::Freely),
+            ("VACUUM", Repeat::Never),
+            ("COMMIT", Repeat::Never),
+        ] {
+            let statements = script.split('|').map(|text| match text.split_at(1) {
+                (">", sql) => (sql, Needs::Success),
+                ("=", sql) => (sql, Needs::Transaction),
+                _ => (text, Needs::Nothing),
+            });
+            assert_eq!(Repeat::of(statements), expected, "{script}");
+        }
+    }
+}

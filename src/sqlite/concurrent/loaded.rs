@@ -1,0 +1,53 @@
+//! The pages that SQLite has loaded since it last emptied its cache, in their order.
+//!
+//! The VFS does not see which cached pages a query uses. But the query can have used only those that
+//! were loaded by its end. If none of them has changed, a replay of the query has nothing to find.
+//!
+//! *Invariant*: while the list is known, it has each stored page that is in SQLite's cache.
+
+use parking_lot::Mutex;
+
+use quire_base::planted::{Bug, planted};
+use quire_store::pages::{PageNo, Snapshot};
+
+const PAGES_MAX: usize = 1024;
+
+/// `None` while the list is not known.
+#[derive(Default)]
+pub(crate) struct LoadedPages(Mutex<Option<Vec<PageNo>>>);
+
+impl LoadedPages {
+    pub(crate) fn note_emptied(&self) {
+        self.0.lock().get_or_insert_default().clear();
+    }
+
+    pub(crate) fn note_loaded(&self, page: PageNo) {
+        let mut loaded = self.0.lock();
+        match &mut *loaded {
+            Some(pages) if pages.len() < PAGES_MAX => pages.push(page),
+            _ => *loaded = None,
+        }
+    }
+
+    /// A page that SQLite writes stays in its cache, and may never have been loaded.
+    pub(crate) fn note_written(&self, page: PageNo) {
+        if !planted(Bug::WrittenPageUnlisted) {
+            self.note_loaded(page);
+        }
+    }
+
+    /// Returns the length of the list, or `usize::MAX` if it is not known.
+    pub(crate) fn count(&self) -> usize {
+        self.0.lock().as_ref().map_or(usize::MAX, Vec::len)
+    }
+
+    /// Returns how many of the first pages are still as `snapshot` has them. The caller compares
+    /// the schema, because each commit changes page 1, on which the schema begins.
+    pub(crate) fn count_unchanged(&self, snapshot: &Snapshot) -> usize {
+        if snapshot.is_head() || planted(Bug::ChangedReadSkipped) {
+            return usize::MAX;
+        }
+        let is_unchanged = |page: &&PageNo| **page == 1 || snapshot.has_newest(**page);
+        self.0.lock().iter().flatten().take_while(is_unchanged).count()
+    }
+}

@@ -1,0 +1,17 @@
+//! What concurrent transactions must know of statements and of each other.
+//!
+//! | file | content |
+//! |---|---|
+//! | `footprint` | how a statement uses each table |
+//! | `recent` | how the holders of the write slot have used tables and rows |
+//! | `rowids` | gives out new rowids, so that no two transactions take the same |
+//! | `reporter` | tells `rowids` what one connection writes and reads |
+//! | `insert` | writes those rowids into the text of an INSERT |
+//! | `loaded` | the pages that a query has read, so that a replay can skip it |
+
+pub(super) mod footprint;
+pub(super) mod insert;
+pub(super) mod loaded;
+pub(super) mod recent;
+pub(super) mod reporter;
+pub(super) mod rowids;

@@ -1,0 +1,270 @@
+//! How the holders of the write slot have recently used a database's tables and rows.
+//!
+//! A concurrent transaction is *overtaken* if a higher rowid was committed before its own. Its rows
+//! then seem older than rows that were committed earlier. So they do if it keeps an early time. This
+//! record tells if that can matter.
+//!
+//! Each use is noted with the version that its transaction would make. Uses that were rolled back
+//! stay in the record.
+//!
+//! *Invariant*: the record may show a use that never was, but a use that it lacks is no later than
+//! `unknown_until`.
+
+mod keys;
+
+use std::collections::BTreeMap;
+
+use super::footprint::{Footprint, Rowid, TableId};
+use crate::sqlite::{Value, ValueRef};
+use keys::KeyUse;
+pub(crate) use keys::Search;
+
+/// Limit of each of the two generations of rows.
+const ROWS_MAX: usize = 4096;
+
+const TABLES_MAX: usize = 1024;
+
+#[derive(Default)]
+pub(crate) struct RecentUse {
+    tables: BTreeMap<TableId, TableUse>,
+    rows: Rows,
+    /// The rows before `rows` began, and the last version among them.
+    older_rows: Rows,
+    older_until: u64,
+    unknown_until: u64,
+    pub keys: KeyUse,
+    /// The writers that may have read the clock.
+    clock: Uses,
+    /// The table and the version of the last statement, if it is an addition without a row so far.
+    unmatched_addition: Option<(TableId, u64)>,
+}
+
+type Rows = BTreeMap<(TableId, i64), RowUse>;
+
+#[derive(Clone, Copy, Default)]
+struct RowUse {
+    reads: Uses,
+    writes: Uses,
+}
+
+#[derive(Default)]
+struct TableUse {
+    /// The last version that has [scanned](Footprint::scanned) the table.
+    scanned: u64,
+    /// The last version with a [keyed](Footprint::keyed) query, which `scanned` leaves out.
+    searched: u64,
+    /// The versions with a statement that can change the table.
+    writes: Uses,
+    /// The last version that has changed rows of the table.
+    writer: u64,
+    /// The last other version that has read such a row, or has changed one that `writer` has read.
+    rival: u64,
+}
+
+/// The versions of the last two transactions with some kind of use.
+#[derive(Clone, Copy, Default)]
+struct Uses {
+    last: u64,
+    earlier: u64,
+}
+
+impl Uses {
+    fn note(&mut self, version: u64) {
+        if self.last != version {
+            *self = Uses { last: version, earlier: self.last };
+        }
+    }
+
+    /// Returns the last use by another transaction than that of `version`.
+    fn other_than(self, version: u64) -> u64 {
+        if self.last == version { self.earlier } else { self.last }
+    }
+}
+
+impl RecentUse {
+    pub(crate) fn note_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
+        // An addition that has found no row may have missed one that an overtaken transaction inserts.
+        if let Some((table, version)) = self.unmatched_addition {
+            self.table(table, version).scanned = version;
+        }
+        self.unmatched_addition = footprint.added_to.map(|table| (table, version));
+
+        if footprint.may_read_clock {
+            self.clock.note(version);
+        }
+        for table in &footprint.written {
+            self.table(*table, version).writes.note(version);
+        }
+        if footprint.has_hidden_effects {
+            // A DELETE of all rows shows only as a scan.
+            let changed =
+                if footprint.written.is_empty() { &footprint.scanned } else { &footprint.written };
+            for table in changed {
+                self.keys.note_write(*table, None, version);
+            }
+        }
+        if let Some(search) = search_of(footprint, params, version) {
+            self.table(search.table, version).searched = version;
+            return self.keys.note_search(search);
+        }
+        for (table, rowid) in reads_of(footprint, params) {
+            match rowid {
+                Some(rowid) => self.note_read(table, rowid, version),
+                None => self.table(table, version).scanned = version,
+            }
+        }
+    }
+
+    /// Notes that a row was read or overwritten.
+    pub(super) fn note_read(&mut self, table: TableId, rowid: i64, version: u64) {
+        self.note_row(table, rowid, version, |row| &mut row.reads);
+    }
+
+    pub(super) fn note_write(&mut self, table: TableId, rowid: i64, version: u64) {
+        if self.unmatched_addition == Some((table, version)) {
+            self.unmatched_addition = None;
+        }
+        self.note_row(table, rowid, version, |row| &mut row.writes);
+    }
+
+    /// Notes that the transaction of this version may have used any table in any way.
+    pub(super) fn note_unknown(&mut self, version: u64) {
+        self.unknown_until = self.unknown_until.max(version);
+    }
+
+    fn note_row(
+        &mut self,
+        table: TableId,
+        rowid: i64,
+        version: u64,
+        kind: fn(&mut RowUse) -> &mut Uses,
+    ) {
+        if self.rows.len() >= ROWS_MAX {
+            self.note_unknown(self.older_until);
+            self.older_rows = std::mem::take(&mut self.rows);
+            self.older_until = version;
+        }
+        let older = || self.older_rows.get(&(table, rowid)).copied().unwrap_or_default();
+        let row = self.rows.entry((table, rowid)).or_insert_with(older);
+        kind(row).note(version);
+        let RowUse { reads, writes } = *row;
+        if writes.last != version {
+            return;
+        }
+
+        // Two additions to a value that neither transaction reads are no conflict.
+        let seen_writer = if reads.last == version { writes.earlier } else { 0 };
+        let rival = reads.other_than(version).max(seen_writer);
+        let used = self.table(table, version);
+        used.rival = if used.writer == version { used.rival.max(rival) } else { rival };
+        used.writer = version;
+    }
+
+    fn table(&mut self, table: TableId, version: u64) -> &mut TableUse {
+        if self.tables.len() >= TABLES_MAX && !self.tables.contains_key(&table) {
+            self.tables.clear();
+            self.note_unknown(version);
+        }
+        self.tables.entry(table).or_default()
+    }
+
+    /// True if another writer than that of `version` may have read the clock since `snapshot`.
+    pub(crate) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
+        self.unknown_until.max(self.clock.other_than(version)) > snapshot
+    }
+
+    /// Returns true if it can matter that this statement, of the transaction of `version`, comes
+    /// after the commits since its `snapshot`. The record must have its own statements, too. The caller
+    /// must also test the [pairs](KeyUse::pairs) of keyed queries.
+    pub(crate) fn order_matters(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        snapshot: u64,
+        version: u64,
+    ) -> bool {
+        if self.keys.is_whole_since(snapshot) && search_of(footprint, params, version).is_some() {
+            return false;
+        }
+
+        // A value may have changed and changed back. The transaction's rowids may lie in between.
+        let was_changed = |(table, rowid)| self.writes(table, rowid).other_than(version) > snapshot;
+        footprint.has_hidden_effects
+            || reads_of(footprint, params).any(was_changed)
+            || footprint.written.iter().any(|table| self.shows_order(*table, snapshot, version))
+    }
+
+    /// Returns the writes to one row, or to any row of the table.
+    fn writes(&self, table: TableId, rowid: Option<i64>) -> Uses {
+        let Some(rowid) = rowid else {
+            return self.tables.get(&table).map(|used| used.writes).unwrap_or_default();
+        };
+        let row = self.rows.get(&(table, rowid)).or_else(|| self.older_rows.get(&(table, rowid)));
+        row.map(|used| used.writes).unwrap_or_default()
+    }
+
+    /// True if the writes to `table` can show that the transaction of `version` was overtaken.
+    fn shows_order(&self, table: TableId, snapshot: u64, version: u64) -> bool {
+        if self.unknown_until > snapshot {
+            return true;
+        }
+        let Some(used) = self.tables.get(&table) else { return false };
+
+        // "The newest row" would be another one than the last that was committed.
+        let is_scanned = used.scanned > snapshot
+            || used.searched > snapshot && !self.keys.is_whole_since(snapshot);
+        // One transaction has seen a row that the other has changed, but in the opposite order.
+        let shares_a_row = used.writer == version && used.rival > snapshot;
+        is_scanned || shares_a_row
+    }
+}
+
+fn search_of(footprint: &Footprint, params: &[Value], version: u64) -> Option<Search> {
+    let keyed = footprint.keyed.as_ref()?;
+    Some(Search { table: keyed.table, test: keyed.test.clone(), key: keyed.key(params)?, version })
+}
+
+/// Returns the rows that a statement reads or overwrites. `None` stands for any row of the table.
+fn reads_of(
+    footprint: &Footprint,
+    params: &[Value],
+) -> impl Iterator<Item = (TableId, Option<i64>)> {
+    let looked_up = footprint.looked_up.iter().filter_map(move |(table, rowid)| match *rowid {
+        Rowid::Literal(rowid) => Some((*table, Some(rowid))),
+        Rowid::Parameter(number) => Some((*table, integer(params, number))),
+        // No other transaction can have used that row.
+        Rowid::LastInserted => None,
+    });
+    footprint.scanned.iter().map(|table| (*table, None)).chain(looked_up)
+}
+
+/// Returns the parameter with this number, if it is an integer.
+fn integer(params: &[Value], number: i64) -> Option<i64> {
+    let at = usize::try_from(number).ok()?.checked_sub(1)?;
+    match params.get(at)?.as_ref().stored() {
+        ValueRef::Integer(integer) => Some(integer),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A bulk insert pushes the contested row out of the record.
+    #[test]
+    fn a_forgotten_row_counts_as_shared() {
+        let account = TableId::of("account");
+        let reads =
+            Footprint { looked_up: vec![(account, Rowid::Literal(1))], ..Footprint::default() };
+        for bulk in [0, 5000, 20_000] {
+            let mut recent = RecentUse::default();
+            recent.note_write(account, 1, 11);
+            (0..bulk).for_each(|rowid| recent.note_write(TableId::of("bulk"), rowid, 12));
+            recent.note_statement(&reads, &[], 13);
+            recent.note_write(account, 1, 13);
+            assert!(recent.shows_order(account, 10, 13), "{bulk}");
+            assert!(!recent.shows_order(account, 12, 13), "{bulk}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! The keys that recent transactions have searched for, and the rows that they have written. Two
+//! customers who each count their own orders and add one cannot notice each other.
+//!
+//! *Invariant*: whatever this record lacks is no later than `forgotten_until`.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::super::footprint::TableId;
+
+/// Limit of the searches, of the writes, and of the pairs that one commit tests.
+const USES_MAX: usize = 1024;
+
+/// One run of a keyed query.
+pub(crate) struct Search {
+    pub table: TableId,
+    /// A query that has a row if the rowid `?1` has the key `?2`.
+    pub test: Arc<str>,
+    pub key: rusqlite::types::Value,
+    pub version: u64,
+}
+
+struct Write {
+    table: TableId,
+    /// `None` for an update or a delete, because the row's former key is gone.
+    inserted: Option<i64>,
+    version: u64,
+}
+
+#[derive(Default)]
+pub(in crate::sqlite) struct KeyUse {
+    searches: VecDeque<Arc<Search>>,
+    writes: VecDeque<Write>,
+    forgotten_until: u64,
+}
+
+impl KeyUse {
+    pub(super) fn note_search(&mut self, search: Search) {
+        if self.searches.len() == USES_MAX
+            && let Some(oldest) = self.searches.pop_front()
+        {
+            self.forgotten_until = self.forgotten_until.max(oldest.version);
+        }
+        self.searches.push_back(Arc::new(search));
+    }
+
+    pub(in crate::sqlite) fn note_write(
+        &mut self,
+        table: TableId,
+        inserted: Option<i64>,
+        version: u64,
+    ) {
+        if self.writes.len() == USES_MAX
+            && let Some(oldest) = self.writes.pop_front()
+        {
+            self.forgotten_until = self.forgotten_until.max(oldest.version);
+        }
+        self.writes.push_back(Write { table, inserted, version });
+    }
+
+    pub(super) fn is_whole_since(&self, snapshot: u64) -> bool {
+        self.forgotten_until <= snapshot
+    }
+
+    /// Pairs the searches of the transaction of `version` with the rowids that others have inserted
+    /// since its `snapshot`, and their searches with its rowids. `None` if no test of such pairs can
+    /// show that the searches and the writes are apart.
+    pub(in crate::sqlite) fn pairs(
+        &self,
+        snapshot: u64,
+        version: u64,
+    ) -> Option<Vec<(Arc<Search>, i64)>> {
+        let recent = self.writes.iter().filter(|write| write.version > snapshot);
+        let (own, others): (Vec<&Write>, Vec<&Write>) =
+            recent.partition(|write| write.version == version);
+
+        let mut pairs = Vec::new();
+        for search in self.searches.iter().filter(|search| search.version > snapshot) {
+            let writes = if search.version == version { &others } else { &own };
+            for write in writes.iter().filter(|write| write.table == search.table) {
+                pairs.push((Arc::clone(search), write.inserted?));
+            }
+            if pairs.len() > USES_MAX {
+                return None;
+            }
+        }
+        Some(pairs)
+    }
+}

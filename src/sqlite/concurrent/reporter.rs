@@ -1,0 +1,146 @@
+//! Reports what one connection writes and reads to its database's [`Rowids`], while concurrent
+//! transactions are open. SQLite's update hook calls this for each changed row.
+//!
+//! *Invariant*: a transaction that writes beside a concurrent one has reported all of its
+//! statements, or else that they are unknown.
+#![allow(unsafe_code)]
+
+use std::collections::BTreeMap;
+use std::ffi::{CStr, c_char, c_int, c_void};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use rusqlite::ffi;
+
+use super::footprint::Footprint;
+use super::rowids::{Period, Rowids, Write};
+use crate::sqlite::Value;
+use crate::sqlite::link::Link;
+
+pub(crate) struct Reporter {
+    pub rowids: Arc<Rowids>,
+    link: Arc<Link>,
+    transaction: Mutex<Transaction>,
+}
+
+/// What is known about the connection's open transaction.
+#[derive(Default)]
+struct Transaction {
+    reported: Reported,
+    /// The largest rowid that it has inserted into each table.
+    inserted: BTreeMap<Box<str>, i64>,
+    /// Set once some of its statements were rolled back. Any of those rows may be gone.
+    has_undone: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Reported {
+    #[default]
+    NoStatement,
+    AllStatements(Period),
+    NotAll,
+}
+
+impl Reporter {
+    /// Sets the update hook. The result must outlive the connection.
+    pub(crate) fn hook(
+        connection: &rusqlite::Connection,
+        link: Arc<Link>,
+        rowids: Arc<Rowids>,
+    ) -> Arc<Reporter> {
+        let reporter = Arc::new(Reporter { rowids, link, transaction: Mutex::default() });
+        let context = Arc::as_ptr(&reporter).cast_mut().cast();
+        // SAFETY: the connection is open. `Connection` drops the reporter after it is closed.
+        unsafe { ffi::sqlite3_update_hook(connection.handle(), Some(report), context) };
+        reporter
+    }
+
+    /// True when the connection holds the write slot, and concurrent transactions are open.
+    #[inline]
+    pub(crate) fn is_reporting(&self) -> bool {
+        self.rowids.users() > 0 && self.link.may_write()
+    }
+
+    /// Returns the version that the holder of the write slot will make.
+    pub(crate) fn next_version(&self) -> u64 {
+        self.link.store().head().version + 1
+    }
+
+    /// Notes a statement of the open transaction. `None` if its footprint is not known.
+    pub(crate) fn note_statement(&self, footprint: Option<&Footprint>, params: &[Value]) {
+        let period =
+            footprint.map(|it| self.rowids.note_statement(it, params, self.next_version()));
+        let reported = &mut self.transaction.lock().reported;
+        *reported = match period.map(Reported::AllStatements) {
+            Some(all) if *reported == all || *reported == Reported::NoStatement => all,
+            _ => Reported::NotAll,
+        };
+        if *reported == Reported::NotAll && self.is_reporting() {
+            self.rowids.note_unknown(self.next_version());
+        }
+    }
+
+    /// Returns the largest rowid that the open transaction has inserted into `table`.
+    pub(crate) fn largest_inserted(&self, table: &str) -> Option<i64> {
+        self.transaction.lock().inserted.get(table).copied()
+    }
+
+    pub(crate) fn note_undone(&self) {
+        self.transaction.lock().has_undone = true;
+    }
+
+    pub(crate) fn note_commit(&self) {
+        let transaction = self.transaction.lock();
+        if transaction.has_undone {
+            return;
+        }
+        for (table, rowid) in &transaction.inserted {
+            self.rowids.note_committed(table, *rowid);
+        }
+    }
+
+    pub(crate) fn end_transaction(&self) {
+        *self.transaction.lock() = Transaction::default();
+    }
+
+    fn note_row(&self, operation: c_int, table: &str, rowid: i64) {
+        let mut transaction = self.transaction.lock();
+        let is_insert = operation == ffi::SQLITE_INSERT;
+        if is_insert {
+            match transaction.inserted.get_mut(table) {
+                Some(largest) => *largest = rowid.max(*largest),
+                None => drop(transaction.inserted.insert(table.into(), rowid)),
+            }
+        }
+        if self.link.may_write() {
+            let is_delete = operation == ffi::SQLITE_DELETE;
+            let version = self.next_version();
+            self.rowids.note_write(&Write { table, rowid, is_insert, is_delete, version });
+            // The statement may have begun before any concurrent transaction did.
+            if transaction.reported == Reported::NotAll {
+                self.rowids.note_unknown(version);
+            }
+        }
+    }
+}
+
+/// # Safety
+/// Only SQLite may call this, as the hook that [`Reporter::hook`] has set.
+unsafe extern "C" fn report(
+    context: *mut c_void,
+    operation: c_int,
+    database: *const c_char,
+    table: *const c_char,
+    rowid: i64,
+) {
+    // SAFETY: `context` is the reporter.
+    let reporter = unsafe { &*context.cast::<Reporter>() };
+    if reporter.rowids.users() == 0 {
+        return;
+    }
+    // SAFETY: SQLite passes two C strings that outlive this call.
+    let (database, table) = unsafe { (CStr::from_ptr(database), CStr::from_ptr(table)) };
+    if let Some(table) = table.to_str().ok().filter(|_| database == c"main") {
+        reporter.note_row(operation, table, rowid);
+    }
+}

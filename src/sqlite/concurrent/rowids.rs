@@ -1,0 +1,296 @@
+//! New rowids for concurrent transactions. SQLite would give each of them the same one, the largest
+//! of its snapshot plus 1. So the leader counts for each table, and a transaction *reserves* numbers.
+//!
+//! Other writers can still take such a number, or a higher one. A [`super::reporter`] notes their
+//! work here. All of this exists only while a concurrent transaction is open, so an idle database
+//! has SQLite's own rowids.
+//!
+//! *Invariant*: no number is reserved twice. [`Reserved::claim`] fails for a number that a holder of
+//! the write slot has written since it was reserved.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use parking_lot::Mutex;
+
+use super::footprint::{Footprint, TableId};
+use super::recent::{RecentUse, Search};
+use crate::sqlite::Value;
+
+/// Once this many tables have counters, a new one drops all counters without reserved numbers.
+const TABLES_MAX: usize = 1024;
+
+/// Limit of [`Counter::written`]. Beyond it, the last range grows to hold each further number.
+const RANGES_MAX: usize = 32;
+
+/// The counters of one database.
+#[derive(Default)]
+pub(crate) struct Rowids {
+    /// Number of [`Counting`] values. It changes under the lock of `state`.
+    users: AtomicUsize,
+    /// Set if holders of the write slot take their rowids from the counters, too.
+    is_for_all: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    period: Period,
+    counters: BTreeMap<Box<str>, Counter>,
+    recent: RecentUse,
+}
+
+/// A time in which there always was a concurrent transaction. All is forgotten at its end.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Period(u64);
+
+#[derive(Default)]
+struct Counter {
+    /// Largest number that was given out or committed.
+    last: i64,
+    /// Higher numbers that holders of the slot have written, and perhaps rolled back. They are left
+    /// out, but the counter does not jump to them: a huge number would then stay for good.
+    written: Vec<RangeInclusive<i64>>,
+    /// Reserved numbers that no writer has taken.
+    free: BTreeSet<i64>,
+    /// AUTOINCREMENT's sequence when a holder of the slot first used this counter. Numbers up to it
+    /// may have been written, and deleted again, before the counter existed.
+    floor: Option<i64>,
+}
+
+/// The largest numbers of a table, as a transaction sees them.
+#[derive(Clone, Copy)]
+pub(crate) struct Largest {
+    pub rowid: i64,
+    /// 0 without AUTOINCREMENT.
+    pub sequence: i64,
+    /// Largest rowid that the transaction has inserted itself, and may still roll back.
+    pub own: Option<i64>,
+}
+
+/// A row that the holder of the write slot has changed.
+pub(crate) struct Write<'a> {
+    pub table: &'a str,
+    pub rowid: i64,
+    pub is_insert: bool,
+    pub is_delete: bool,
+    /// The version that its transaction will make.
+    pub version: u64,
+}
+
+/// Keeps the counters alive. A transaction has it until its commit is applied: a transaction that
+/// begins earlier does not see its rows.
+pub(crate) struct Counting(Arc<Rowids>);
+
+pub(crate) struct Reserved {
+    rowids: Arc<Rowids>,
+    table: Box<str>,
+    pub numbers: RangeInclusive<i64>,
+    is_claimed: bool,
+}
+
+impl Counter {
+    /// Returns `None` if SQLite should choose the numbers.
+    fn draw(&mut self, largest: Largest, count: i64) -> Option<RangeInclusive<i64>> {
+        let seen = largest.rowid.max(largest.sequence);
+        if seen > self.last && largest.own == Some(seen) {
+            // The counter must not follow a number that may be rolled back.
+            return None;
+        }
+
+        let mut before = self.last.max(seen);
+        self.written.sort_by_key(|range| *range.start());
+        for range in &self.written {
+            if *range.start() <= before.checked_add(count)? {
+                before = before.max(*range.end());
+            }
+        }
+        self.raise(before.checked_add(count)?);
+        Some(before + 1..=self.last)
+    }
+
+    fn raise(&mut self, last: i64) {
+        self.last = self.last.max(last);
+        self.written.retain(|range| *range.end() > self.last);
+    }
+
+    fn note_written(&mut self, rowid: i64) {
+        self.free.remove(&rowid);
+        if rowid <= self.last || self.written.iter().any(|range| range.contains(&rowid)) {
+            return;
+        }
+        let is_full = self.written.len() >= RANGES_MAX;
+        match self.written.last_mut() {
+            Some(range) if is_full || *range.end() == rowid - 1 => {
+                *range = rowid.min(*range.start())..=rowid.max(*range.end());
+            }
+            _ => self.written.push(rowid..=rowid),
+        }
+    }
+}
+
+impl State {
+    fn counter(&mut self, table: &str) -> Option<&mut Counter> {
+        if !self.counters.contains_key(table) {
+            if self.counters.len() >= TABLES_MAX {
+                self.counters.retain(|_, counter| !counter.free.is_empty());
+            }
+            self.counters.insert(table.into(), Counter::default());
+        }
+        self.counters.get_mut(table)
+    }
+}
+
+impl Rowids {
+    pub(crate) fn count(self: &Arc<Rowids>) -> Counting {
+        let _state = self.state.lock();
+        self.users.fetch_add(1, Ordering::SeqCst);
+        Counting(self.clone())
+    }
+
+    /// Returns the number of concurrent transactions, with those that wait for their quorum.
+    #[inline]
+    pub(crate) fn users(&self) -> usize {
+        self.users.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_for_all(&self, is_for_all: bool) {
+        self.is_for_all.store(is_for_all, Ordering::Relaxed);
+    }
+
+    /// True when each holder of the write slot must leave reserved numbers alone.
+    pub(crate) fn is_for_all(&self) -> bool {
+        self.is_for_all.load(Ordering::Relaxed)
+    }
+
+    /// True when SQLite's next rowid may be one that is reserved.
+    pub(crate) fn is_contended(&self, table: &str) -> bool {
+        self.state.lock().counters.get(table).is_some_and(|counter| !counter.free.is_empty())
+    }
+
+    /// Returns the first of `count` numbers for the holder of the slot. `None` if SQLite should
+    /// choose them.
+    pub(crate) fn take(&self, table: &str, largest: Largest, count: i64) -> Option<i64> {
+        let mut state = self.state.lock();
+        let counter = state.counters.get_mut(table)?;
+        counter.floor.get_or_insert(largest.sequence);
+        counter.draw(largest, count).map(|numbers| *numbers.start())
+    }
+
+    /// Like [`Rowids::take`], for a concurrent transaction.
+    pub(crate) fn reserve(
+        self: &Arc<Rowids>,
+        table: &str,
+        largest: Largest,
+        count: i64,
+    ) -> Option<Reserved> {
+        let mut state = self.state.lock();
+        let counter = state.counter(table)?;
+        let numbers = counter.draw(largest, count)?;
+        counter.free.extend(numbers.clone());
+        Some(Reserved { rowids: self.clone(), table: table.into(), numbers, is_claimed: false })
+    }
+
+    pub(crate) fn note_statement(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        version: u64,
+    ) -> Period {
+        let mut state = self.state.lock();
+        state.recent.note_statement(footprint, params, version);
+        state.period
+    }
+
+    pub(super) fn note_write(&self, write: &Write<'_>) {
+        let mut state = self.state.lock();
+        if self.users() == 0 {
+            return;
+        }
+        let table = TableId::of(write.table);
+        if write.is_insert {
+            // An insert sets all values, so an addition to this row must not seem to precede it.
+            state.recent.note_read(table, write.rowid, write.version);
+        }
+        state.recent.note_write(table, write.rowid, write.version);
+        state.recent.keys.note_write(table, write.is_insert.then_some(write.rowid), write.version);
+        if let Some(counter) = state.counter(write.table).filter(|_| !write.is_delete) {
+            counter.note_written(write.rowid);
+        }
+    }
+
+    pub(super) fn note_committed(&self, table: &str, rowid: i64) {
+        if let Some(counter) = self.state.lock().counters.get_mut(table) {
+            counter.raise(rowid);
+        }
+    }
+
+    /// Notes that the holder of the slot has statements with unknown footprints.
+    pub(super) fn note_unknown(&self, version: u64) {
+        self.state.lock().recent.note_unknown(version);
+    }
+
+    /// See [`RecentUse::has_read_clock`].
+    pub(crate) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
+        self.state.lock().recent.has_read_clock(snapshot, version)
+    }
+
+    /// Returns the keyed queries and the rowids that they must not find. `None` if some may.
+    pub(crate) fn keyed_pairs(
+        &self,
+        snapshot: u64,
+        version: u64,
+    ) -> Option<Vec<(Arc<Search>, i64)>> {
+        self.state.lock().recent.keys.pairs(snapshot, version)
+    }
+
+    /// See [`RecentUse::order_matters`].
+    pub(crate) fn order_matters(
+        &self,
+        footprint: &Footprint,
+        params: &[Value],
+        snapshot: u64,
+        version: u64,
+    ) -> bool {
+        self.state.lock().recent.order_matters(footprint, params, snapshot, version)
+    }
+}
+
+impl Reserved {
+    /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's, or 0.
+    pub(crate) fn claim(&mut self, sequence: i64) -> bool {
+        // A replay can start over, on another thread or with the present time. Its first attempt
+        // may have removed these numbers from `free`, but they are still ours.
+        if self.is_claimed {
+            return true;
+        }
+
+        let mut state = self.rowids.state.lock();
+        let Some(counter) = state.counters.get_mut(&self.table) else { return false };
+        let floor = *counter.floor.get_or_insert(sequence);
+        let are_free = || self.numbers.clone().all(|number| counter.free.contains(&number));
+        self.is_claimed = *self.numbers.start() > floor && are_free();
+        self.is_claimed
+    }
+}
+
+impl Drop for Reserved {
+    fn drop(&mut self) {
+        if let Some(counter) = self.rowids.state.lock().counters.get_mut(&self.table) {
+            for number in self.numbers.clone() {
+                counter.free.remove(&number);
+            }
+        }
+    }
+}
+
+impl Drop for Counting {
+    fn drop(&mut self) {
+        let mut state = self.0.state.lock();
+        if self.0.users.fetch_sub(1, Ordering::SeqCst) == 1 {
+            *state = State { period: Period(state.period.0 + 1), ..State::default() };
+        }
+    }
+}

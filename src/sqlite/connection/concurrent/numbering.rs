@@ -1,0 +1,211 @@
+//! Gives the rows of an INSERT their rowids from the database's [`Rowids`].
+//!
+//! [`Connection::number`] rewrites the INSERT so that it names its rowids, and reserves them.
+//! Before a replay repeats the INSERT, [`Connection::check_claim`] checks that they are still free.
+//!
+//! A statement that runs as the client wrote it is always right: at worst its replay gets other
+//! rowids, and conflicts. So it is rewritten only where nothing but the numbers can differ.
+//!
+//! *Invariant*: a number is free when its row is inserted. Otherwise REPLACE and upserts would
+//! overwrite another row, and still give the same answer.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use quire_base::planted::{Bug, planted};
+use quire_base::sql::Verb;
+
+use super::targets::{Claim, Numbered, Plan, Standing, Target, read_target};
+use crate::sqlite::concurrent::insert::{Insert, Rewrite};
+use crate::sqlite::concurrent::reporter::Reporter;
+use crate::sqlite::concurrent::rowids::{Largest, Rowids};
+use crate::sqlite::connection::{Connection, SqlError, Value, with_cause};
+use crate::sqlite::tokens::is_any;
+
+impl Connection {
+    /// Makes the connection use `rowids`, and report its rows there.
+    pub(crate) fn counting_in(mut self, rowids: &Arc<Rowids>) -> Result<Connection, SqlError> {
+        let reporter = Reporter::hook(&self.raw, self.link.clone(), rowids.clone());
+        self.numbering.reporter = Some(reporter.clone());
+
+        // SQLite has only one commit hook, so this one takes over the veto.
+        let veto = self.commit_veto.clone();
+        self.raw.commit_hook(Some(move || {
+            let refuses = veto.is_raised();
+            if !refuses {
+                reporter.note_commit();
+            }
+            refuses
+        }))?;
+        Ok(self)
+    }
+
+    /// Makes the open transaction, which holds the slot, leave reserved rowids alone.
+    pub(crate) fn spare_reserved_rowids(&self) {
+        self.numbering.spares_reserved.set(true);
+    }
+
+    /// True when SQLite would choose the statement's rowids, so that a replay would get others.
+    pub(crate) fn chooses_rowids(&self, sql: &str, params: &[Value]) -> bool {
+        matches!(self.plan(sql, params), Ok(Plan::NeedsSlot))
+    }
+
+    /// Returns the statement with rowids from the counters. `None` if it should run as written.
+    #[inline]
+    pub(crate) fn number(&self, sql: &str, params: &[Value]) -> Result<Option<Numbered>, SqlError> {
+        let Some(reporter) = &self.numbering.reporter else { return Ok(None) };
+
+        // The holder of the slot uses the counters only to keep out of the way of concurrent
+        // transactions: if the database has the setting, or if it was to be concurrent itself.
+        let spares_reserved = reporter.is_reporting()
+            && (reporter.rowids.is_for_all() || self.numbering.spares_reserved.get());
+        if self.link.is_private() || spares_reserved {
+            self.number_from(reporter, sql, params)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Rewrites an INSERT, and draws a rowid for each of its rows.
+    fn number_from(
+        &self,
+        reporter: &Reporter,
+        sql: &str,
+        params: &[Value],
+    ) -> Result<Option<Numbered>, SqlError> {
+        let rowids = &reporter.rowids;
+        let is_private = self.link.is_private();
+        let Plan::Numbered { table, sql, rows } = self.plan(sql, params)? else { return Ok(None) };
+        if !is_private && !rowids.is_contended(&table.name) {
+            // No rowid of this table is reserved, so SQLite's choice can harm no other transaction.
+            return Ok(None);
+        }
+
+        let (rowid, sequence) = self.ask(|| {
+            self.run_own_statement(&table.largest, |query| {
+                query.query_row([], |row| row.try_into())
+            })
+        })?;
+        let largest = Largest { rowid, sequence, own: reporter.largest_inserted(&table.name) };
+
+        if !is_private {
+            // The holder of the slot is never replayed, so it needs no claim.
+            let Some(first_rowid) = rowids.take(&table.name, largest, rows) else {
+                return Ok(None);
+            };
+            return Ok(Some(Numbered { sql, first_rowid, claim: None }));
+        }
+
+        let Some(reserved) = rowids.reserve(&table.name, largest, rows) else { return Ok(None) };
+        let first_rowid = *reserved.numbers.start();
+        Ok(Some(Numbered { sql, first_rowid, claim: Some(Claim { table, reserved }) }))
+    }
+
+    /// Checks the reserved numbers of `sql` before a replay inserts its rows. `schema_version`
+    /// keeps that version for the replay's later claims.
+    pub(super) fn check_claim(
+        &self,
+        sql: &str,
+        claim: &mut Claim,
+        schema_version: &mut Option<i64>,
+    ) -> Result<Standing, SqlError> {
+        let Claim { table, reserved } = claim;
+        self.before_statement(sql)?;
+        if planted(Bug::RowidTaken) {
+            return Ok(Standing::Largest);
+        }
+
+        // The INSERT was rewritten for one schema. With another, the rewrite may be wrong.
+        if schema_version.is_none() {
+            *schema_version = Some(self.ask(|| self.read_schema_version())?);
+        }
+        if *schema_version != Some(table.schema_version) {
+            return Ok(Standing::Lost);
+        }
+
+        // Find the lowest stored rowid that is not below ours.
+        let first = *reserved.numbers.start();
+        let (next_stored, sequence): (Option<i64>, i64) = self.ask(|| {
+            self.run_own_statement(&table.first_from, |query| {
+                query.query_row([first], |row| row.try_into())
+            })
+        })?;
+
+        // The counters also know of numbers that were used and deleted again. AUTOINCREMENT must
+        // not reuse those.
+        let is_stored = next_stored.is_some_and(|rowid| reserved.numbers.contains(&rowid));
+        if is_stored || !reserved.claim(sequence) {
+            return Ok(Standing::Lost);
+        }
+
+        let has_higher = next_stored.is_some() || sequence >= first;
+        Ok(if has_higher { Standing::Overtaken } else { Standing::Largest })
+    }
+
+    /// Returns how the statement gets its rowids. The plan is cached until the schema changes.
+    fn plan(&self, sql: &str, params: &[Value]) -> Result<Plan, SqlError> {
+        if !matches!(Verb::of(sql), Verb::Insert | Verb::With) {
+            return Ok(Plan::AsWritten);
+        }
+        self.before_statement(sql)?;
+        self.numbering.plan(sql, params, || self.make_plan(sql, params))
+    }
+
+    /// Rewrites an INSERT so that it names its rowids, if that can change nothing else.
+    fn make_plan(&self, sql: &str, params: &[Value]) -> Result<Plan, SqlError> {
+        let Some(insert) = Insert::parse(sql) else { return Ok(Plan::AsWritten) };
+        if insert.schema.as_ref().is_some_and(|schema| !is_any(schema, &["main"])) {
+            return Ok(Plan::AsWritten);
+        }
+
+        let table = match self.target(&insert.table)? {
+            Target::Table(table) => table,
+            Target::Closed => return Ok(Plan::NeedsSlot),
+            Target::WithoutRowids => return Ok(Plan::AsWritten),
+        };
+        let (sql, rows) = match insert.rewrite(&table.layout, params) {
+            Rewrite::Needless => return Ok(Plan::AsWritten),
+            Rewrite::Impossible => return Ok(Plan::NeedsSlot),
+            Rewrite::Done { sql, rows } => (Arc::<str>::from(sql), rows),
+        };
+
+        // Between the statement's start and a row's insert, a number can be taken: by the triggers
+        // or the upsert of an earlier row, or by the triggers of a row that is replaced.
+        let may_lose_number = if rows == 1 {
+            table.is_in_trigger && (table.has_replace_rule || insert.has_word("REPLACE"))
+        } else {
+            table.is_in_trigger || insert.has_word("UPDATE")
+        };
+        if may_lose_number {
+            return Ok(Plan::NeedsSlot);
+        }
+
+        // The new text is longer, deeper and wider, so it can exceed a limit of SQLite that the
+        // client's text keeps. Then the client's text runs, and reports its own error if it has
+        // one.
+        match self.with_prepared(&sql, |_| Ok(())) {
+            Err(error) if matches!(error.code, ffi::SQLITE_ERROR | ffi::SQLITE_TOOBIG) => {
+                return Ok(Plan::AsWritten);
+            }
+            prepared => prepared?,
+        }
+        Ok(Plan::Numbered { table, sql, rows: i64::try_from(rows).unwrap_or(i64::MAX) })
+    }
+
+    /// Returns what the schema says about the table that an INSERT names.
+    fn target(&self, name: &str) -> Result<Target, SqlError> {
+        let read = || {
+            let version = self.read_schema_version()?;
+            Ok(self.unjudged(|| read_target(&self.raw, name, version))?)
+        };
+        self.numbering.target(name, || self.ask(read))
+    }
+
+    /// Runs a read of the node before a client's statement. The read does not use up the budget of
+    /// a short statement, and leaves the client's `PRAGMA defer_foreign_keys` as it is.
+    pub(crate) fn ask<T>(&self, read: impl FnOnce() -> Result<T, SqlError>) -> Result<T, SqlError> {
+        let read = || if self.is_autocommit() { self.keeping_deferral(read) } else { read() };
+        self.stop.uncounted(read).map_err(|error| with_cause(&self.link, error))
+    }
+}

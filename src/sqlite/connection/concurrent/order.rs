@@ -1,0 +1,165 @@
+//! Finds the transactions for which the order of rowids matters.
+//!
+//! SQLite gives a new row the largest rowid, but a reserved number may be overtaken before its
+//! COMMIT. Equal answers in the replay do not prove that this is harmless: a balance can return to
+//! its old value, and a write with a subquery tells the client nothing. So each holder of the slot
+//! reports the [`Footprint`] of its statements, and [`RecentUse`] judges.
+//!
+//! *Invariant*: an overtaken transaction commits only if neither it nor a writer that overtook it
+//! can have noticed. The test errs on the side of a conflict.
+//!
+//! [`RecentUse`]: crate::sqlite::concurrent::recent::RecentUse
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rusqlite::config::DbConfig;
+use rusqlite::ffi;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use quire_base::sql::Verb;
+
+use super::transcript::Transcript;
+use crate::sqlite::concurrent::footprint::{Footprint, Roots};
+use crate::sqlite::concurrent::recent::Search;
+use crate::sqlite::connection::{Connection, SqlError, Value};
+
+/// Limit of [`Footprints::known`].
+const FOOTPRINTS_MAX: usize = 128;
+
+/// The footprints that a connection has read with the present schema.
+#[derive(Default)]
+pub(crate) struct Footprints {
+    roots: RefCell<Option<Roots>>,
+    /// By the hash of the statement's text.
+    known: RefCell<BTreeMap<u128, Option<Arc<Footprint>>>>,
+}
+
+impl Footprints {
+    /// Forgets all footprints, because the schema has changed.
+    pub(crate) fn forget(&self) {
+        self.roots.take();
+        self.known.take();
+    }
+
+    /// Keeps a footprint. If the cache is full, it starts again from empty.
+    fn remember(&self, hash: u128, footprint: Option<Arc<Footprint>>) {
+        let mut known = self.known.borrow_mut();
+        if known.len() == FOOTPRINTS_MAX {
+            known.clear();
+        }
+        known.insert(hash, footprint);
+    }
+
+    /// Reads the footprint from the program that SQLite compiles for `sql`.
+    fn read(&self, raw: &rusqlite::Connection, sql: &str) -> rusqlite::Result<Option<Footprint>> {
+        let mut roots = self.roots.borrow_mut();
+        let roots = match &mut *roots {
+            Some(roots) => roots,
+            None => roots.insert(Roots::read(raw)?),
+        };
+        Footprint::read(raw, roots, sql)
+    }
+}
+
+/// True for the statements that read or change rows.
+fn uses_rows(sql: &str) -> bool {
+    let verb = Verb::of(sql);
+    verb == Verb::Select || verb.counts_changes()
+}
+
+/// True if one of the rowids has the key of its search.
+fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<Search>, i64)]) -> rusqlite::Result<bool> {
+    for alike in pairs.chunk_by(|(one, _), (next, _)| one.test == next.test) {
+        let Some((first, _)) = alike.first() else { continue };
+        let mut test = raw.prepare(&first.test)?;
+        for (search, rowid) in alike {
+            if test.exists((*rowid, &search.key))? {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+impl Connection {
+    /// Reports a client's statement before it runs, if its transaction may overtake another.
+    #[inline]
+    pub(crate) fn report_statement(&self, sql: &str, params: &[Value]) -> Result<(), SqlError> {
+        let Some(reporter) = &self.numbering.reporter else { return Ok(()) };
+
+        // A statement outside of a transaction and without the slot leads to no commit.
+        if self.is_autocommit() && !self.link.may_write() {
+            return Ok(());
+        }
+        // `CREATE TEMP TABLE .. AS SELECT` reads rows too, but has no footprint.
+        if !uses_rows(sql) && Verb::of(sql) != Verb::Create {
+            return Ok(());
+        }
+
+        // A statement that is reported without a footprint counts as using every table.
+        let is_known = reporter.is_reporting() && uses_rows(sql);
+        let footprint = if is_known { self.footprint(sql)? } else { None };
+        reporter.note_statement(footprint.as_deref(), params);
+        Ok(())
+    }
+
+    /// True if another writer may have used a later time than the transaction that is replayed.
+    pub(super) fn is_behind_clock(&self, transcript: &Transcript) -> bool {
+        let Some(reporter) = &self.numbering.reporter else { return true };
+        let Some(snapshot) = transcript.snapshot else { return true };
+        reporter.rowids.has_read_clock(snapshot, reporter.next_version())
+    }
+
+    /// Returns true if the transaction must not commit with rowids or times that make it seem
+    /// earlier than the last commits. It has just been replayed.
+    pub(super) fn order_matters(&self, transcript: &Transcript) -> Result<bool, SqlError> {
+        // Wherever something is unknown, the answer is true: a needless conflict loses no data.
+        let Some(reporter) = &self.numbering.reporter else { return Ok(true) };
+        let Some(snapshot) = transcript.snapshot else { return Ok(true) };
+
+        let version = reporter.next_version();
+        for step in transcript.steps.iter().filter(|step| uses_rows(&step.sql)) {
+            let Some(footprint) = self.footprint(&step.sql)? else { return Ok(true) };
+            if reporter.rowids.order_matters(&footprint, &step.params, snapshot, version) {
+                return Ok(true);
+            }
+        }
+
+        let Some(pairs) = reporter.rowids.keyed_pairs(snapshot, version) else { return Ok(true) };
+        match self.ask(|| Ok(self.unjudged(|| finds_any(&self.raw, &pairs))?)) {
+            // The table or its column has been renamed meanwhile.
+            Err(error) if error.code == ffi::SQLITE_ERROR => Ok(true),
+            found => found,
+        }
+    }
+
+    /// Returns the footprint of `sql`, or `None` if the statement may use any table in any way.
+    pub(crate) fn footprint(&self, sql: &str) -> Result<Option<Arc<Footprint>>, SqlError> {
+        if self.numbering.is_schema_unsure() {
+            // A rollback could bring back the old schema, and make a cached footprint wrong.
+            return Ok(None);
+        }
+
+        // With foreign keys, a program also has their checks and actions.
+        let has_foreign_keys = self.raw.db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY)?;
+        let hash = xxh3_128_with_seed(sql.as_bytes(), has_foreign_keys.into());
+        let footprints = &self.numbering.footprints;
+        if let Some(known) = footprints.known.borrow().get(&hash) {
+            return Ok(known.clone());
+        }
+
+        // The EXPLAIN of a write sets `changes()` to 0.
+        let counters = self.counters();
+        let read = self.ask(|| Ok(self.unjudged(|| footprints.read(&self.raw, sql))?));
+        self.seed(&counters);
+        let footprint = match read {
+            Err(error) if error.code == ffi::SQLITE_ERROR => None,
+            read => read?.map(Arc::new),
+        };
+
+        footprints.remember(hash, footprint.clone());
+        Ok(footprint)
+    }
+}

@@ -1,0 +1,249 @@
+//! What a connection knows about the tables that its inserts name, to choose their rowids.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quire_base::sql;
+
+use super::order::Footprints;
+use crate::sqlite::concurrent::reporter::Reporter;
+use crate::sqlite::concurrent::rowids::Reserved;
+use crate::sqlite::layout::Layout;
+use crate::sqlite::tokens::{is_any, quoted, tokens};
+use crate::sqlite::{MARK, Value, ValueRef};
+
+/// Finds the definitions of triggers that mention a name, and that of its table.
+const DEFINITIONS: &str = "SELECT type = 'trigger', tbl_name = ?1 COLLATE NOCASE, sql \
+    FROM (SELECT * FROM main.sqlite_schema UNION ALL SELECT * FROM temp.sqlite_schema) \
+    WHERE type = 'trigger' AND instr(lower(sql), lower(?1)) OR type = 'table' AND name = ?1";
+
+/// Limit of the names in [`Numbering::targets`].
+const TARGETS_MAX: usize = 256;
+
+/// Limits of [`Numbering::plans`], and of the text of each.
+const PLANS_MAX: usize = 32;
+const PLAN_BYTES_MAX: usize = 2 << 10;
+
+/// A connection's caches and notes for choosing rowids.
+#[derive(Default)]
+pub(crate) struct Numbering {
+    pub reporter: Option<Arc<Reporter>>,
+    /// By the name in the statement.
+    targets: RefCell<BTreeMap<String, Target>>,
+    /// By the statement's text, with a bit for each parameter that has a value other than NULL.
+    plans: RefCell<BTreeMap<Box<str>, (u128, Plan)>>,
+    /// Set while the open transaction may have changed the schema. A rollback would undo that.
+    is_schema_unsure: Cell<bool>,
+    pub footprints: Footprints,
+    /// Set while the open transaction was to be concurrent, but holds the slot. It must still leave
+    /// the reserved rowids of others alone.
+    pub spares_reserved: Cell<bool>,
+}
+
+/// What the table name of an INSERT stands for.
+#[derive(Clone)]
+pub(super) enum Target {
+    /// Its inserts set no `last_insert_rowid()` that depends on other sessions.
+    WithoutRowids,
+    /// The node cannot choose its rowids.
+    Closed,
+    Table(Arc<Table>),
+}
+
+pub(crate) struct Table {
+    pub name: String,
+    pub layout: Layout,
+    pub schema_version: i64,
+    /// Query for [`Largest`].
+    pub largest: String,
+    /// Query for the first rowid from a number on, and for the sequence.
+    pub first_from: String,
+    pub has_replace_rule: bool,
+    /// True when a trigger may write to the table, and so take a number within a statement.
+    pub is_in_trigger: bool,
+}
+
+/// How a statement gets its rowids.
+#[derive(Clone)]
+pub(crate) enum Plan {
+    /// The statement runs unchanged.
+    AsWritten,
+    /// SQLite will choose rowids, so a concurrent transaction must take the slot first.
+    NeedsSlot,
+    /// The rewritten `sql` takes `rows` consecutive rowids from the counter of `table`.
+    Numbered { table: Arc<Table>, sql: Arc<str>, rows: i64 },
+}
+
+/// A statement with its rowids.
+pub(crate) struct Numbered {
+    pub sql: Arc<str>,
+    pub first_rowid: i64,
+    /// `None` for the holder of the write slot.
+    pub claim: Option<Claim>,
+}
+
+/// What a replay must check before it uses the rowids.
+pub(crate) struct Claim {
+    pub table: Arc<Table>,
+    pub reserved: Reserved,
+}
+
+/// What a replay finds of its reserved rowids.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// They are the largest of their table, as in SQLite.
+    Largest,
+    /// A higher one was committed first: see [`super::order`].
+    Overtaken,
+    /// Another writer has used one of them, or has changed the schema.
+    Lost,
+}
+
+impl Numbering {
+    pub(crate) fn forget_tables(&self) {
+        self.targets.borrow_mut().clear();
+        self.plans.borrow_mut().clear();
+        self.footprints.forget();
+    }
+
+    pub(super) fn is_schema_unsure(&self) -> bool {
+        self.is_schema_unsure.get()
+    }
+
+    pub(crate) fn end_transaction(&self) {
+        self.note_no_transaction();
+        self.spares_reserved.set(false);
+        if let Some(reporter) = &self.reporter {
+            reporter.end_transaction();
+        }
+    }
+
+    pub(crate) fn note_schema_change(&self) {
+        self.forget_tables();
+        self.is_schema_unsure.set(true);
+    }
+
+    pub(crate) fn note_no_transaction(&self) {
+        self.is_schema_unsure.set(false);
+    }
+
+    /// Calls `read` once for each name and schema.
+    pub(super) fn target<E>(
+        &self,
+        name: &str,
+        read: impl FnOnce() -> Result<Target, E>,
+    ) -> Result<Target, E> {
+        if let Some(known) = self.targets.borrow().get(name) {
+            return Ok(known.clone());
+        }
+        let target = read()?;
+        if !self.is_schema_unsure.get() {
+            let mut targets = self.targets.borrow_mut();
+            if targets.len() == TARGETS_MAX {
+                targets.clear();
+            }
+            targets.insert(name.to_owned(), target.clone());
+        }
+        Ok(target)
+    }
+
+    /// Calls `make` unless the statement has a plan for this schema, and for these NULLs.
+    pub(crate) fn plan<E>(
+        &self,
+        sql: &str,
+        params: &[Value],
+        make: impl FnOnce() -> Result<Plan, E>,
+    ) -> Result<Plan, E> {
+        if sql.len() > PLAN_BYTES_MAX || params.len() > u128::BITS as usize {
+            return make();
+        }
+        let has_value = |it: &Value| !matches!(it.as_ref().stored(), ValueRef::Null);
+        let given = params.iter().rev().fold(0, |bits, it| bits << 1 | u128::from(has_value(it)));
+        if let Some((_, plan)) = self.plans.borrow().get(sql).filter(|(of, _)| *of == given) {
+            return Ok(plan.clone());
+        }
+        let plan = make()?;
+        if !self.is_schema_unsure.get() {
+            let mut plans = self.plans.borrow_mut();
+            if plans.len() == PLANS_MAX {
+                plans.clear();
+            }
+            plans.insert(sql.into(), (given, plan.clone()));
+        }
+        Ok(plan)
+    }
+}
+
+/// Uses PRAGMA statements, because a client's temporary table can hide `pragma_table_list`.
+pub(super) fn read_target(
+    raw: &rusqlite::Connection,
+    name: &str,
+    schema_version: i64,
+) -> rusqlite::Result<Target> {
+    let mut found: Vec<(String, String, String, bool)> = Vec::new();
+    raw.pragma(None, "table_list", name, |row| {
+        found.push((row.get("schema")?, row.get("name")?, row.get("type")?, row.get("wr")?));
+        Ok(())
+    })?;
+    // A temporary table comes before the stored one, unless the statement names `main`.
+    let is_hidden = found.iter().any(|(schema, ..)| schema == "temp");
+    let name = match found.into_iter().find(|(schema, ..)| schema == "main") {
+        None | Some((.., true)) => return Ok(Target::WithoutRowids),
+        Some((_, _, kind, _)) if kind == "view" => return Ok(Target::WithoutRowids),
+        // A definition could double the quotes of such a name, and the search would miss it.
+        Some((_, name, kind, _))
+            if kind == "table" && !is_hidden && !name.contains(['\'', '"', '`']) =>
+        {
+            name
+        }
+        Some(_) => return Ok(Target::Closed),
+    };
+
+    let mut is_in_trigger = false;
+    let mut has_replace_rule = false;
+    let mut is_autoincrement = false;
+    let mut definitions = raw.prepare(DEFINITIONS)?;
+    for definition in definitions.query_map([&name], |row| row.try_into())? {
+        let (is_trigger, is_on_table, sql): (bool, bool, String) = definition?;
+        let has = |word| sql::words(&sql).any(|found| is_any(found, &[word]));
+        if is_trigger && is_on_table && is_before_insert(&sql) {
+            // SQLite gives such a trigger -1 as the rowid.
+            return Ok(Target::Closed);
+        }
+        is_in_trigger |= is_trigger;
+        has_replace_rule |= !is_trigger && has("REPLACE");
+        is_autoincrement |= !is_trigger && has("AUTOINCREMENT");
+    }
+
+    let layout = Layout::read(raw, &name)?;
+    let Some(rowid) = layout.rowid() else { return Ok(Target::Closed) };
+    let table = format!("main.{}", quoted(&name));
+    let sequence = if is_autoincrement {
+        format!("SELECT CAST(seq AS INTEGER) FROM main.sqlite_sequence WHERE name = '{name}'")
+    } else {
+        "SELECT 0".to_owned()
+    };
+    let with_sequence = |first: String| format!("{MARK} SELECT {first}, ifnull(({sequence}), 0)");
+    Ok(Target::Table(Arc::new(Table {
+        largest: with_sequence(format!("ifnull((SELECT max({rowid}) FROM {table}), 0)")),
+        first_from: with_sequence(format!(
+            "(SELECT min({rowid}) FROM {table} WHERE {rowid} >= ?1)"
+        )),
+        name,
+        layout,
+        schema_version,
+        has_replace_rule,
+        is_in_trigger,
+    })))
+}
+
+/// True for a trigger that runs before an insert, which is also the default. A trigger's name can
+/// be AFTER.
+fn is_before_insert(trigger: &str) -> bool {
+    let head: Vec<&str> = tokens(trigger).take_while(|it| !is_any(it, &["ON"])).collect();
+    match head[..] {
+        [_create, _trigger, _name, time, _event] if is_any(time, &["AFTER"]) => false,
+        _ => head.last().is_some_and(|event| is_any(event, &["INSERT"])),
+    }
+}
