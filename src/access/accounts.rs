@@ -16,7 +16,8 @@ use super::caller::Hash;
 use super::manage::{
     check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles, statement,
 };
-use super::rules::{ALL, Rules};
+use super::rules::Rules;
+use super::tables::ALL;
 use super::{Access, passwords};
 
 #[derive(Serialize, Deserialize)]

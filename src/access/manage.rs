@@ -19,7 +19,8 @@ use quire_disk::Disk;
 
 use super::Access;
 use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
-use super::rules::{ALL, Rules};
+use super::rules::Rules;
+use super::tables::ALL;
 use super::{dropped, tables};
 
 /// The user that a new cluster gets, and the file in the data directory with its token.

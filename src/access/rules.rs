@@ -11,10 +11,7 @@ use subtle::ConstantTimeEq as _;
 use quire_base::{NodeId, Permission};
 
 use super::caller::{Caller, Proof};
-use super::tables::{Tables, Token, User};
-
-/// Name in a grant that stands for all databases, and for the cluster itself.
-pub(super) const ALL: &str = "*";
+use super::tables::{ALL, Tables, Token, User};
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug)]

@@ -17,7 +17,8 @@ use crate::sqlite::{SqlError, Value};
 use quire_base::{DatabaseName, DatabaseSet, NodeId, Permission};
 use quire_store::pages::Store;
 
-use super::rules::ALL;
+/// Name in a grant that stands for all databases, and for the cluster itself.
+pub(super) const ALL: &str = "*";
 
 const TABLES: [&str; 7] = [
     "settings(key TEXT PRIMARY KEY, value)",

@@ -20,6 +20,7 @@ use parking_lot::Mutex;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
+use super::verdict::Verdict;
 use quire_base::Permission;
 use quire_base::sql::RESERVED_PREFIX;
 pub use quire_base::sql::is_reserved;
@@ -38,19 +39,6 @@ pub struct Notes {
     pub denied: Option<String>,
     /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
     pub busy_timeout: Option<Duration>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
-    Allow,
-    /// The statement runs without effect.
-    Ignore,
-    /// The statement needs an unshared connection. If `keeps` is true, the session keeps that
-    /// connection even after the transaction ends.
-    Own {
-        keeps: bool,
-    },
-    Deny(String),
 }
 
 /// Functions with answers that depend on the session's earlier statements.

@@ -30,6 +30,7 @@ mod query;
 mod stop;
 mod stored;
 mod temp;
+mod verdict;
 mod vfs;
 
 pub(crate) use concurrent::rowids::{Counting, Rowids};

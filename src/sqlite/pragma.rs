@@ -14,8 +14,8 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
-use super::guard::Verdict;
 use super::tokens::{is_any, quoted};
+use super::verdict::Verdict;
 use quire_base::limits;
 use quire_base::sql::pragma::Pragma;
 use quire_base::sql::{self, Verb};

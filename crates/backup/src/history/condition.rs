@@ -4,7 +4,8 @@
 
 use anyhow::Result;
 
-use super::directory::{Directory, Line, Piece, check_mark, renew_mark};
+use super::directory::{Directory, check_mark, renew_mark};
+use super::line::{Line, Piece};
 use super::name::Link;
 use super::summary::spans;
 use super::writer::Run;

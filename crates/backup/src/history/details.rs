@@ -17,7 +17,7 @@ use rusqlite::{Connection, OpenFlags};
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo};
 
-use super::directory::{Line, Piece};
+use super::line::{Line, Piece};
 use super::rebuild::{Rebuilt, is_damage, is_outdated, rebuild};
 use super::segment::{self, Record};
 use super::summary::{Notable, Report};

@@ -16,9 +16,8 @@ use futures::future::BoxFuture;
 
 use quire_base::{DatabaseId, millis};
 
-use super::choosing::succession::Succession;
-use super::facts::Facts;
 use super::forks;
+use super::line::{File, Line, Piece};
 use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
 use crate::place::{Place, PlaceError};
@@ -65,13 +64,6 @@ pub async fn check_mark(archive: &Place) -> Result<()> {
     Ok(())
 }
 
-/// A backup or a segment, as a listing shows it.
-pub(super) struct File {
-    pub name: Name,
-    pub place: Place,
-    pub bytes: u64,
-}
-
 /// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
 /// They would pass for a rename. `files` are those of one run.
 fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
@@ -84,79 +76,7 @@ fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
     });
 }
 
-/// A file of a line. Its versions above `to` belong to another line.
-#[derive(Clone)]
-pub(super) struct Piece {
-    pub file: Arc<File>,
-    pub to: u64,
-}
-
-impl Piece {
-    pub(super) fn is_backup(&self) -> bool {
-        self.file.name.kind == Kind::Backup
-    }
-}
-
-/// One unbroken history of a database: a run, with the runs that it continues.
-#[derive(Clone)]
-pub struct Line {
-    /// `CLUSTER-ID`, and the run if the database has several lines.
-    pub name: String,
-    directory: Place,
-    /// Start of the run that has taken the place of this line.
-    pub(super) replaced_by: Option<Link>,
-    /// Ordered by their first version, and the longest first.
-    pub(super) pieces: Vec<Piece>,
-    /// Its runs, the newest first.
-    pub(super) runs: Vec<u64>,
-    /// How its oldest run began.
-    pub(super) link: Link,
-    /// The segment that was written last.
-    pub(super) tip: Option<Arc<File>>,
-    /// True when its database has several histories, of which none has replaced the others.
-    pub(super) is_forked: bool,
-    /// The end of `tip`, and the facts of its cluster. Only a survey of the place reads them.
-    pub(super) end: Option<Position>,
-    pub(super) facts: Option<Arc<Facts>>,
-    /// After a fork of the cluster: its first version that not all copies have.
-    pub(super) disputed_from: Option<u64>,
-    /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
-    pub(super) recovered_until: Option<u64>,
-    /// If its cluster has come from a recovery: the start of its first segment.
-    pub(super) begin: Option<Position>,
-    /// If a restored cluster has taken the place of its own.
-    pub(super) succession: Option<Arc<Succession>>,
-    /// In a survey of one name: the other clusters that had such a database, but have no line of it.
-    pub(super) namesakes: Vec<Arc<Facts>>,
-}
-
 impl Line {
-    pub fn cluster(&self) -> &str {
-        self.name.split('-').next().unwrap_or_default()
-    }
-
-    pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &Piece> {
-        self.pieces.iter().filter(|it| it.is_backup())
-    }
-
-    pub(super) fn segments(&self) -> impl Iterator<Item = &Piece> {
-        self.pieces.iter().filter(|it| !it.is_backup())
-    }
-
-    pub fn last_version(&self) -> u64 {
-        self.pieces.iter().map(|it| it.to).max().unwrap_or(0)
-    }
-
-    /// True when clients have written to the database. A restore or a first migration gives version 1.
-    #[doc(hidden)]
-    pub fn was_written(&self) -> bool {
-        self.last_version() > 1 && !self.database().starts_with('_')
-    }
-
-    pub fn latest_ms(&self) -> u64 {
-        self.pieces.iter().map(|it| it.file.name.latest_ms).max().unwrap_or(0)
-    }
-
     /// Lists its files again, because a leader may have merged some. It gets no further runs.
     #[doc(hidden)]
     pub async fn list_again(&mut self) -> Result<()> {
@@ -164,55 +84,6 @@ impl Line {
         listed.retain_runs(|run| self.runs.contains(&run));
         self.pieces = listed.line(self.run()).pieces;
         Ok(())
-    }
-
-    /// Returns the size of its files.
-    #[doc(hidden)]
-    pub fn bytes(&self) -> u64 {
-        self.pieces.iter().map(|it| it.file.bytes).sum()
-    }
-
-    /// True when `next` begins with a backup of the same database at this line's last version.
-    pub(super) fn meets(&self, next: &Line) -> bool {
-        let is_same_version =
-            next.backups().next().is_some_and(|first| first.to == self.last_version());
-        is_same_version && next.id() == self.id() && next.follows(self)
-    }
-
-    /// Returns the last name of the database.
-    pub fn database(&self) -> &str {
-        let backup = self.backups().next_back().map(|it| &it.file);
-        // A backup can be ahead of the segments.
-        let newest = backup.into_iter().chain(&self.tip).max_by_key(|it| it.name.to);
-        newest.map_or("", |it| &it.name.database)
-    }
-
-    /// True when the database was dropped or replaced.
-    pub fn is_dropped(&self) -> bool {
-        self.tip.as_ref().is_some_and(|it| it.name.kind == Kind::Last)
-    }
-
-    /// Returns the segments that lead from version `from` towards `to`, and how far they get.
-    pub(super) fn chain(&self, from: u64, to: u64) -> (Vec<&Piece>, u64) {
-        let mut chain = Vec::new();
-        let mut reached = from;
-        // A merged segment stands before those that it replaces, so they are passed over.
-        for piece in self.segments() {
-            let has_next_commit = (piece.file.name.from..piece.to).contains(&reached);
-            if reached < to && has_next_commit {
-                chain.push(piece);
-                reached = piece.to.min(to);
-            }
-        }
-        (chain, reached)
-    }
-
-    /// Returns the version and time of the newest backup, if it leads to the last version.
-    pub fn useful_backup(&self) -> Option<(u64, u64)> {
-        let backup = self.backups().next_back()?;
-        let last = self.last_version();
-        let (_, reached) = self.chain(backup.to, last);
-        (reached == last).then_some((backup.to, backup.file.name.latest_ms))
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 
-use super::directory::{File, Line, Piece};
+use super::line::{File, Line, Piece};
 use super::name::{Kind, began_ms};
 use super::segment::{Head, read_head};
 use crate::place::PlaceError;

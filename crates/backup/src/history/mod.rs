@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `name` | what the name of a file says |
 //! | `segment` | the bytes of a segment |
+//! | `line` | a line and its files |
 //! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
 //! | `forks` | tells a run that repeats commits from one with another history |
 //! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
@@ -27,6 +28,7 @@ mod details;
 mod directory;
 mod facts;
 mod forks;
+mod line;
 mod name;
 mod rebuild;
 mod segment;
@@ -35,10 +37,12 @@ mod summary;
 mod tests;
 mod writer;
 
-pub use choosing::choice::{AsOf, choose};
+pub use choosing::as_of::AsOf;
+pub use choosing::choice::choose;
 pub use choosing::readings::Choice;
 pub use choosing::survey::lines_of;
-pub use directory::{Directory, End, Line, check_mark, directory_of, mark};
+pub use directory::{Directory, End, check_mark, directory_of, mark};
+pub use line::Line;
 pub use name::{Link, began_ms};
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};

@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo, page_hash};
 
-use super::directory::{Line, Piece};
+use super::line::{Line, Piece};
 use super::segment::{self, Record, read_head};
 use super::summary::{show_time, spans};
 use crate::encryption::{Identities, KeyError};

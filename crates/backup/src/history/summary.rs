@@ -9,7 +9,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::directory::{Line, Piece, REQUESTS_MAX};
+use super::directory::REQUESTS_MAX;
+use super::line::{Line, Piece};
 use super::name::Link;
 use super::segment::{Commit, Head, read_head};
 use crate::place::PlaceError;

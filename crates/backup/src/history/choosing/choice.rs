@@ -20,36 +20,16 @@
 //! *Invariant*: if a target fits several versions, or none for certain, nothing is chosen. The
 //! error then lists what the archive has.
 
-use std::fmt;
-
 use anyhow::{Result, bail};
 
+use super::as_of::AsOf;
 use super::lineage::show_cluster;
 use super::readings::{Choice, readings, rival_by_clock};
 use super::unclear::{Alternative, Unclear, listed};
 use crate::encryption::Identities;
-use crate::history::directory::Line;
 use crate::history::facts::{Facts, Known};
-use crate::history::summary::{show_time, spans};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AsOf {
-    /// The end of the archive.
-    Latest,
-    Version(u64),
-    /// Milliseconds since 1970.
-    Time(u64),
-}
-
-impl fmt::Display for AsOf {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            AsOf::Latest => f.write_str("a last version"),
-            AsOf::Version(version) => write!(f, "version {version}"),
-            AsOf::Time(ms) => write!(f, "the time {}", show_time(*ms)),
-        }
-    }
-}
+use crate::history::line::Line;
+use crate::history::summary::spans;
 
 /// What an operator has asked for.
 pub struct Wanted<'a> {

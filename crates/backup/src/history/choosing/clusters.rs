@@ -7,13 +7,14 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 
-use super::choice::{AsOf, named};
+use super::as_of::AsOf;
+use super::choice::named;
 use super::lineage::{last_lines, show_cluster};
 use super::plan::Scope;
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
-use crate::history::directory::Line;
 use crate::history::facts::Facts;
+use crate::history::line::Line;
 use crate::history::summary::show_time;
 
 /// Names of databases that describe a cluster.

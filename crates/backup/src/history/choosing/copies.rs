@@ -13,8 +13,8 @@ use super::choice::named;
 use super::lineage::show_cluster;
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
-use crate::history::directory::{Line, Piece};
 use crate::history::facts::{Facts, Leader};
+use crate::history::line::{Line, Piece};
 use crate::history::name::{RANDOM_BITS, began_ms};
 use crate::history::summary::show_time;
 

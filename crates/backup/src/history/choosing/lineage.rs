@@ -5,8 +5,8 @@
 
 use quire_base::DatabaseId;
 
-use crate::history::directory::Line;
 use crate::history::facts::{Facts, Known, Origin};
+use crate::history::line::Line;
 use crate::history::name::Link;
 use crate::history::summary::show_time;
 

@@ -2,6 +2,7 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `as_of` | a version, a time or `latest` |
 //! | `survey` | reads the lines and the facts of a whole place |
 //! | `copies` | tells apart the copies of a cluster, after a fork |
 //! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
@@ -11,6 +12,7 @@
 //! | `clusters`, `plan` | do the same for a whole cluster, and for each of its databases |
 //! | `unclear` | the error if the operator must choose |
 
+pub(super) mod as_of;
 pub(super) mod choice;
 pub(super) mod clusters;
 pub(super) mod copies;

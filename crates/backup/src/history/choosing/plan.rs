@@ -15,14 +15,16 @@ use futures::{StreamExt as _, stream};
 
 use quire_base::{DatabaseId, DatabaseName};
 
-use super::choice::{AsOf, explain, list_spans};
+use super::as_of::AsOf;
+use super::choice::{explain, list_spans};
 use super::lineage::{last_lines, show_cluster};
 use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
 use crate::encryption::Identities;
-use crate::history::directory::{Line, REQUESTS_MAX};
+use crate::history::directory::REQUESTS_MAX;
 use crate::history::facts::{Facts, Origin};
+use crate::history::line::Line;
 use crate::history::summary::show_time;
 
 const DROPPED: &str = "was dropped or replaced";

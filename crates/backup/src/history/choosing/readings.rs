@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail, ensure};
 
-use super::choice::AsOf;
+use super::as_of::AsOf;
 use super::lineage::last_lines;
 use super::unclear::Alternative;
 use crate::encryption::Identities;
-use crate::history::directory::{File, Line, Piece};
+use crate::history::line::{File, Line, Piece};
 use crate::history::rebuild::is_damage;
 use crate::history::segment::{self, Time};
 use crate::history::summary::{SpanEnd, spans};

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseName;
 
-use super::choice::AsOf;
+use super::as_of::AsOf;
 use super::survey::Survey;
-use crate::history::directory::Line;
 use crate::history::facts::{Known, Origin};
+use crate::history::line::Line;
 
 /// A cluster that another one was restored from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,8 +13,9 @@ use quire_base::DatabaseId;
 
 use super::copies;
 use super::succession::Succession;
-use crate::history::directory::{Directory, Line, REQUESTS_MAX, ROOT};
+use crate::history::directory::{Directory, REQUESTS_MAX, ROOT};
 use crate::history::facts::Facts;
+use crate::history::line::Line;
 use crate::history::segment::read_head;
 use crate::place::Place;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::history::directory::Line;
+use crate::history::line::Line;
 
 /// Limit of the items that an error lists.
 const LISTED_MAX: usize = 8;

@@ -15,7 +15,7 @@ use quire_store::pages::PageNo;
 use super::schema::{self, Schema};
 use super::{REPLAYED_BYTES_MAX, add_pages, connect, database_bytes, file_bytes, tables_with};
 use crate::encryption::Identities;
-use crate::history::directory::{Line, Piece};
+use crate::history::line::{Line, Piece};
 use crate::history::rebuild::{Rebuilt, rebuild};
 use crate::history::segment::{self, Record};
 use crate::history::summary::spans;

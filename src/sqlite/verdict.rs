@@ -1,0 +1,14 @@
+//! What the rules for a client's SQL say about one action of a statement.
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Allow,
+    /// The statement runs without effect.
+    Ignore,
+    /// The statement needs an unshared connection. If `keeps` is true, the session keeps that
+    /// connection even after the transaction ends.
+    Own {
+        keeps: bool,
+    },
+    Deny(String),
+}
