@@ -40,7 +40,7 @@ pub const IMPORT_IDLE_MAX: Duration = Duration::from_secs(600);
 /// Schedules of backups in a cluster.
 pub const SCHEDULES_MAX: usize = 1000;
 
-/// Continuous archives of a cluster. Each one reads the log.
+/// Archives of single databases. Those of `--all` or a set do not count.
 pub const ARCHIVES_MAX: usize = 256;
 
 /// For an archive that is behind, the log grows to this many times `limits.log_keep_bytes`.
