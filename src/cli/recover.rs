@@ -94,7 +94,7 @@ pub(crate) fn run(args: &RecoverArgs) -> Result<(), CommandError> {
          {address}\n\
          Move every other old directory away: its node must not be started again.\n\
          An archive may have writes that this directory lacks. To get them:\n\
-         quire restore DATABASE PLACE --from-cluster {old_cluster} --as-of latest --into NEW-NAME"
+         quire restore DATABASE DESTINATION --from-cluster {old_cluster} --as-of latest --into NEW-NAME"
     ));
     Ok(())
 }

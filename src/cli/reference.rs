@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::sync::LazyLock;
 
-use clap::{Arg, Command};
+use clap::{Arg, Command, Id};
 
 use super::subjects::SUBJECTS;
 
@@ -63,9 +64,14 @@ fn with_subcommands(command: &Command) -> Vec<&Command> {
     std::iter::once(command).chain(below.flat_map(with_subcommands)).collect()
 }
 
+/// Leaves out the flags that each command has.
 fn own_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
-    let is_own = |it: &&Arg| !it.is_hide_set() && !it.is_global_set() && it.get_id() != "help";
-    command.get_arguments().filter(is_own)
+    static OF_ALL: LazyLock<Vec<Id>> =
+        LazyLock::new(|| super::command().get_arguments().map(|it| it.get_id().clone()).collect());
+    let is_of_all = |flag: &Arg| flag.is_global_set() && OF_ALL.contains(flag.get_id());
+    command
+        .get_arguments()
+        .filter(move |it| !it.is_hide_set() && !is_of_all(it) && it.get_id() != "help")
 }
 
 fn section(command: &Command, is_shared: impl Fn(&Arg) -> bool) -> String {

@@ -27,7 +27,7 @@ use make::describe;
 pub(super) const LAYOUT: &str = "name the directory that has a directory for each database";
 
 #[derive(Clone, Debug, Args)]
-#[command(override_usage = "quire backup [OPTIONS] <DATABASE|--all> <PLACE>\n       \
+#[command(override_usage = "quire backup [OPTIONS] <DATABASE|--all> <DESTINATION>\n       \
                             quire backup [OPTIONS] <COMMAND>")]
 pub struct BackupArgs {
     #[command(flatten)]
@@ -58,6 +58,7 @@ enum BackupCommand {
     /// List the backups in a directory or bucket
     List {
         /// Directory or s3://bucket/prefix
+        #[arg(value_name = "DESTINATION")]
         archive: String,
         /// Also read from each file which cluster has made it
         #[arg(long)]
@@ -123,6 +124,7 @@ pub(crate) struct Selection {
     /// Name of the database, or a set such as 't_*'
     database: Option<String>,
     /// Directory or s3://bucket/prefix; or, except in a schedule, one file that ends in .zst, or - for a pipe
+    #[arg(value_name = "DESTINATION")]
     place: Option<String>,
 }
 

@@ -35,14 +35,14 @@ pub(crate) use listing::history;
 #[derive(Clone, Debug, Subcommand)]
 pub enum ArchiveCommand {
     /// Archive each commit of a database from now on; waits for the first backup
-    #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <PLACE>\n       \
-        quire archive on [OPTIONS] --all <PLACE>")]
+    #[command(override_usage = "quire archive on [OPTIONS] <DATABASE> <DESTINATION>\n       \
+        quire archive on [OPTIONS] --all <DESTINATION>")]
     On {
         /// Name of the database, or a set such as 't_*'
         #[arg(value_parser = name_or_place)]
         database: String,
         /// Directory that all members share, or s3://bucket/prefix
-        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        #[arg(required_unless_present = "all", conflicts_with = "all", value_name = "DESTINATION")]
         place: Option<String>,
         /// Archive all databases, also those that are created later
         #[arg(long)]
@@ -80,16 +80,16 @@ pub enum ArchiveCommand {
         strict: bool,
     },
     /// Read and replay all files of an archive
-    #[command(override_usage = "quire archive verify [OPTIONS] <DATABASE> [PLACE]\n       \
-        quire archive verify [OPTIONS] --all [PLACE]")]
+    #[command(override_usage = "quire archive verify [OPTIONS] <DATABASE> [DESTINATION]\n       \
+        quire archive verify [OPTIONS] --all [DESTINATION]")]
     Verify {
         /// Name of the database, a set, or _quire for the users and settings
         #[arg(value_parser = name_or_place, required_unless_present = "all")]
         database: Option<String>,
         /// Directory or s3://bucket/prefix; with it, no cluster is needed
-        #[arg(conflicts_with = "all")]
+        #[arg(conflicts_with = "all", value_name = "DESTINATION")]
         place: Option<String>,
-        /// Check all archives of the place, with the users and settings
+        /// Check all archives at the destination, with the users and settings
         #[arg(long)]
         all: bool,
         /// Print what can be restored of each database, however many they are

@@ -42,8 +42,8 @@ use running::Running;
 use source::Source;
 
 #[derive(Clone, Debug, Args)]
-#[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <PLACE>\n       \
-                            quire restore [OPTIONS] <DATABASE> [PLACE] --as-of <TIME|VERSION>")]
+#[command(override_usage = "quire restore [OPTIONS] <DATABASE|--all> <DESTINATION>\n       \
+                            quire restore [OPTIONS] <DATABASE> [DESTINATION] --as-of <TIME|VERSION>")]
 pub struct RestoreArgs {
     #[command(flatten)]
     cluster: ClusterArgs,
@@ -75,14 +75,14 @@ pub struct RestoreArgs {
     /// Restore under this name
     #[arg(long, value_name = "NAME", value_parser = DatabaseName::new, conflicts_with = "all")]
     into: Option<DatabaseName>,
-    /// With --as-of: write a plain SQLite file instead; with a PLACE, no cluster is needed
+    /// With --as-of: write a plain SQLite file instead; with a DESTINATION, no cluster is needed
     #[arg(long, requires = "as_of", conflicts_with_all = ["all", "into", "replace", "erasures"])]
     file: Option<PathBuf>,
     /// With --all: make a trial, which turns on no archives or schedules and succeeds no cluster
     #[arg(long, requires = "all")]
     no_archives: bool,
-    /// With --all and --as-of: also turn on the archives and schedules that write to this place
-    #[arg(long, value_name = "PLACE", requires_all = ["all", "as_of"], conflicts_with = "no_archives")]
+    /// With --all and --as-of: also turn on the archives and schedules that write there
+    #[arg(long, value_name = "DESTINATION", requires_all = ["all", "as_of"], conflicts_with = "no_archives")]
     write_to: Vec<String>,
     /// With --all and --as-of: bring back users, roles and tokens, though the cluster has its own
     #[arg(long, requires_all = ["all", "as_of"])]

@@ -166,7 +166,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let covers_all =
         listed.rule_of(&DatabaseSet::all()).is_some() && listed.exceptions().next().is_none();
     if is_strict && !has_database && !covers_all {
-        bail!("no database is archived: see `quire archive on --all PLACE`");
+        bail!("no database is archived: see `quire archive on --all DESTINATION`");
     }
 
     let warnings: Vec<String> = listed.archives.iter().filter_map(Status::warning).collect();

@@ -37,6 +37,7 @@ pub struct HistoryArgs {
     #[arg(value_parser = DatabaseName::stored)]
     database: DatabaseName,
     /// Directory or s3://bucket/prefix of the archive; with it, no cluster is needed
+    #[arg(value_name = "DESTINATION")]
     place: Option<String>,
 }
 
