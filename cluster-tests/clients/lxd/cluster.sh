@@ -35,7 +35,7 @@ start() {
   done
 }
 
-crash() { for node; do kill -9 "${pids[$node]}" && wait "${pids[$node]}" || true; done; }
+crash() { for node; do if kill -9 "${pids[$node]}"; then wait "${pids[$node]}" || true; fi; done; }
 
 stop() { for node; do kill "${pids[$node]}" && wait "${pids[$node]}"; done; }
 
