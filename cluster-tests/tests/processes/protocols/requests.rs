@@ -413,8 +413,7 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
                 INSERT INTO t SELECT randomblob(1000) FROM n";
     writer.run(rows).await?;
     let (mut early, mut late) = (cluster.raw("parts").await?, cluster.raw("parts").await?);
-    let mut slow = cluster.raw("parts").await?;
-    for raw in [&mut early, &mut late, &mut slow] {
+    for raw in [&mut early, &mut late] {
         raw.run("BEGIN").await?;
     }
     // `early` reads only its first rows, so its query is still running when the leader changes.
@@ -423,20 +422,19 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
     for id in &followers {
         cluster.kill(*id)?;
     }
-    // The leader can neither commit the write nor confirm the read. A follower that was only paused
-    // would still find the leader's question, and rightly confirm the read before the election.
+    // The leader cannot commit this write.
     writer.send(&[exec_sql("INSERT INTO t VALUES(1)")]).await?;
     late.send(&[query_sql("SELECT a FROM t")]).await?;
-    // This one ends when the node follows the new leader, whose word must not confirm an old read.
-    slow.send(&[query_sql("SELECT count(*) FROM t, generate_series(1, 2000)")]).await?;
     cluster.pause(leader)?;
     for id in &followers {
         cluster.restart(*id)?;
     }
     cluster.wait_for_leader().await?;
     cluster.resume(leader)?;
-    for raw in [&mut late, &mut slow] {
-        assert_eq!(raw.answer().await?.failure(), Some((10250, "not leader".to_owned())));
+    match late.answer().await? {
+        // The query has overtaken the write, and a quorum had confirmed its BEGIN.
+        Said::Rows(rows, _) => assert_eq!(rows.len(), 20_000),
+        said => assert_eq!(said.failure(), Some((10250, "not leader".to_owned()))),
     }
     loop {
         let Some(frame) = early.frame().await? else { break };
@@ -448,6 +446,40 @@ async fn rows_in_parts_say_not_leader_when_leadership_is_lost() -> Result<()> {
                 break;
             }
             other => anyhow::bail!("{other:?}"),
+        }
+    }
+    Ok(())
+}
+
+/// A frozen leader wakes up, and begins a long read before it has heard of its successor. When the
+/// read ends, the node is a follower that has caught up. That must not confirm the old rows.
+#[tokio::test]
+async fn a_deposed_leader_answers_no_read_that_lacks_an_acknowledged_write() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    let leader = cluster.wait_for_leader().await?;
+    let mut writer = cluster.raw("deposed").await?;
+    writer.run("CREATE TABLE t(a); INSERT INTO t VALUES(1)").await?;
+    let mut readers = Vec::new();
+    for _ in 0..3 {
+        let mut reader = cluster.raw("deposed").await?;
+        // The connection then knows the schema, so its next BEGIN reads nothing.
+        reader.run("BEGIN; DELETE FROM t WHERE a = 0; COMMIT").await?;
+        readers.push(reader);
+    }
+
+    cluster.pause(leader)?;
+    cluster.wait_for_leader().await?;
+    cluster.raw("deposed").await?.run("DELETE FROM t").await?;
+    let count = "SELECT count(*) FROM t, generate_series(1, 3000000)";
+    for reader in &mut readers {
+        reader.send(&[exec_sql("BEGIN"), query_sql(count)]).await?;
+    }
+    cluster.resume(leader)?;
+
+    for reader in &mut readers {
+        reader.answer().await?;
+        if let Said::Rows(rows, _) = reader.answer().await? {
+            assert_eq!(rows, [[Value::Integer(0)]]);
         }
     }
     Ok(())
