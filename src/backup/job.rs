@@ -88,7 +88,7 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             let witness = Witness::at(&Place::parse(&destination).await?, number);
             ensure!(
                 witness.is_there().await?,
-                "it does not see a file that the leader has just written there. An archive needs \
+                "it does not see a file that the leader has just written there. Backups need \
                  the same storage on all members, such as a bucket or a network file system"
             );
             Ok(())

@@ -185,6 +185,19 @@ pub(super) async fn test_sharing(member: &Arc<Member>, to: &str) -> Result<(), F
     seen.and(removed)
 }
 
+/// Returns a warning if the members may not share the destination of a schedule. That is no
+/// refusal, because an operator may collect the backups from all members.
+pub(crate) async fn warn_of_unshared(
+    member: &Arc<Member>,
+    to: &str,
+) -> Result<Option<String>, Failure> {
+    let Some(schedule) = find_at(list(member).await?, to).await.into_iter().next() else {
+        return Err(Failure::Refused(format!("there is no schedule to {to}")));
+    };
+    let tested = test_sharing(member, &schedule.destination.to_string()).await;
+    Ok(tested.err().map(|why| why.to_string()))
+}
+
 async fn probe_everywhere(member: &Arc<Member>, probe: &Job) -> Result<(), Failure> {
     let members = member.core().view().members;
     let probes = members.iter().map(|runner| give(member, runner, probe, PROBE_MAX));

@@ -147,7 +147,7 @@ impl Witness {
 
     pub async fn write(&self) -> Result<()> {
         let mut upload = self.0.create().await?;
-        upload.write("A test of `quire archive on`.\n".into()).await?;
+        upload.write("A test of whether all members of Quire see this file.\n".into()).await?;
         upload.finish().await
     }
 

@@ -8,13 +8,16 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
+use hyper::Method;
+use serde_json::json;
 
 use crate::output::table::{Mode, Output};
 use quire_backup::retention::NOT_REMOVED;
 use quire_backup::{BackupReader, Place, encryption, listing};
 use quire_base::DatabaseSet;
-use quire_client::{Client, Schedule, ScheduleStatus, Value};
+use quire_client::{Schedule, ScheduleStatus, Value};
 
+use crate::api::Api;
 use crate::args::parse_timeout;
 use crate::backup::keys::{self, IdentityArgs};
 use crate::data::database::{ClusterArgs, explain};
@@ -176,7 +179,7 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
                 keys::encrypt(&args.cluster.api(), keys, *off).await
             }
             Some(BackupCommand::Schedule(command)) => {
-                schedule(&args.cluster.client()?, command, database.unwrap_or("*"), place).await
+                schedule(&args.cluster, command, database.unwrap_or("*"), place).await
             }
         }
     };
@@ -223,11 +226,12 @@ async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
 }
 
 async fn schedule(
-    client: &Client,
+    cluster: &ClusterArgs,
     command: &ScheduleCommand,
     database: &str,
     to: &str,
 ) -> Result<()> {
+    let client = cluster.client()?;
     match command {
         ScheduleCommand::Add { every, keep, .. } => {
             let schedule = Schedule {
@@ -237,12 +241,13 @@ async fn schedule(
                 keep: keep.get(),
             };
             if DatabaseSet::parse(database)?.is_some_and(|set| !set.is_all()) {
-                sets::check_leader(client).await?;
+                sets::check_leader(&client).await?;
             }
             client.add_schedule(schedule).await.map_err(explain)?;
             let every = quire_config::duration::in_words(*every);
             say("scheduled: `quire backup schedule list` shows the results");
             note(format_args!("the time between two backups is {every}"));
+            warn_of_unshared(&cluster.api(), to).await;
         }
         ScheduleCommand::Remove(_) => {
             client.remove_schedule(database, to).await.map_err(explain)?;
@@ -262,6 +267,16 @@ async fn schedule(
         }
     }
     Ok(())
+}
+
+/// The schedule exists already, so a leader that cannot make this check is no error.
+async fn warn_of_unshared(api: &Api, to: &str) {
+    let checked = api.call(Method::POST, "/schedules/check", json!({ "destination": to })).await;
+    if let Some(why) = checked.unwrap_or_default()["warning"].as_str() {
+        note(format_args!(
+            "warning: {why}. Otherwise each member has only the backups that it made"
+        ));
+    }
 }
 
 fn schedule_row(status: &ScheduleStatus) -> [Value; 7] {
