@@ -86,6 +86,41 @@ pub async fn erase_all(db: &dyn Database, subjects: &[String]) -> Result<(), Err
     Ok(())
 }
 
+/// Appends all erased subjects. After an error, `subjects` has those that could be read.
+#[doc(hidden)]
+pub async fn read_all(db: &dyn Database, subjects: &mut Vec<String>) -> Result<(), Error> {
+    if !has_table(db).await? {
+        return Ok(());
+    }
+    let mut after = String::new();
+    loop {
+        let page = list(db, &after).await?;
+        let Some(last) = page.last() else { return Ok(()) };
+        after.clone_from(last);
+        subjects.extend(page);
+    }
+}
+
+/// Erases subjects after a restore. Returns false, and does nothing, if `db` has no table for keys.
+#[doc(hidden)]
+pub async fn repeat(db: &dyn Database, subjects: &[String]) -> Result<bool, Error> {
+    let has_table = has_table(db).await?;
+    if has_table {
+        erase_all(db, subjects).await?;
+    }
+    Ok(has_table)
+}
+
+/// True when a subject has a key, or had one.
+#[doc(hidden)]
+pub async fn has_keys(db: &dyn Database) -> Result<bool, Error> {
+    let any_key = Statement::new("SELECT 1 FROM ev_key LIMIT 1");
+    match db.read(ReadLevel::Linearizable, any_key).await {
+        Err(DbError::Refused(_)) => Ok(false),
+        rows => Ok(!rows?.is_empty()),
+    }
+}
+
 /// Fails unless every engine can store the subject: 1 to 255 bytes, without NUL.
 pub fn check_subject(subject: &str) -> Result<(), DbError> {
     limits::check_name("the subject", subject, NAME_BYTES_MAX).map_err(DbError::Refused)

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use quire_base::phrases;
 use quire_client::wire::code;
 use quire_client::{Client, DriverError, Options, SchemaStatus};
-use quire_events::db::{self, Cluster, Database, DbError, PoolOptions, ReadLevel, Statement};
+use quire_events::db::{self, Cluster, PoolOptions};
 use quire_events::erasure;
 
 use crate::data::database::{ClusterArgs, explain};
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
     match &args.command {
         ErasuresCommand::List { database } => {
             let mut subjects = Vec::new();
-            read_erased(&Cluster::new(client.database(database)), &mut subjects).await?;
+            erasure::read_all(&Cluster::new(client.database(database)), &mut subjects).await?;
             match std::io::stdout().write_all(lines(&subjects).as_bytes()) {
                 Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                     bail!("cannot write the list: {error}")
@@ -91,7 +91,8 @@ pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
         }
         ErasuresCommand::Repeat { database, file } => {
             let subjects = read_file(file)?;
-            let has_table = erase(&Cluster::new(client.database(database)), &subjects).await?;
+            let has_table =
+                erasure::repeat(&Cluster::new(client.database(database)), &subjects).await?;
             ensure!(has_table, "{database} has no table ev_key: is this the database of the keys?");
             say(format_args!("{database}: repeated {}", count(&subjects)));
             Ok(())
@@ -182,7 +183,7 @@ impl Erasures {
         }
         let db = Cluster::new(self.client.database(&self.name));
         let read = async {
-            read_erased(&db, &mut self.subjects).await?;
+            erasure::read_all(&db, &mut self.subjects).await?;
             KnownSubjects::read(&db).await
         };
         let error = match read.await {
@@ -211,7 +212,8 @@ impl Erasures {
             file.write_all(&piece)?;
         }
         drop(file);
-        read_erased(&*db::sqlite(path, PoolOptions::default()), &mut self.subjects).await
+        let copy = db::sqlite(path, PoolOptions::default());
+        Ok(erasure::read_all(&*copy, &mut self.subjects).await?)
     }
 
     /// A gate closes for a moment when its database is replaced, as by the command before this one.
@@ -283,7 +285,7 @@ impl Erasures {
         let Some(file) = &self.file else { return Ok(()) };
         let db = Cluster::new(self.client.database(name));
         let advice = self.advice(file);
-        match unless_interrupted(erase(&db, &self.subjects)).await {
+        match unless_interrupted(async { Ok(erasure::repeat(&db, &self.subjects).await?) }).await {
             Ok(true) => {
                 let _ = std::fs::remove_file(file);
                 note(format_args!("note: repeated {} in {name}", count(&self.subjects)));
@@ -341,11 +343,7 @@ impl Erasures {
 
     async fn has_keys(&self, limit: Duration) -> Result<bool> {
         let db = Cluster::new(self.client.database(&self.name).timeout(limit));
-        let any_key = Statement::new("SELECT 1 FROM ev_key LIMIT 1");
-        match db.read(ReadLevel::Linearizable, any_key).await {
-            Err(DbError::Refused(_)) => Ok(false),
-            rows => Ok(!rows?.is_empty()),
-        }
+        Ok(erasure::has_keys(&db).await?)
     }
 
     fn advice(&self, file: &Path) -> String {
@@ -355,29 +353,6 @@ impl Erasures {
 
 fn connect(cluster: &ClusterArgs) -> Result<Client> {
     cluster.client_with(Options { create: false, ..Options::default() })
-}
-
-/// Appends the erased subjects of `db`. After an error, `subjects` has those that could be read.
-async fn read_erased(db: &dyn Database, subjects: &mut Vec<String>) -> Result<()> {
-    if !erasure::has_table(db).await? {
-        return Ok(());
-    }
-    let mut after = String::new();
-    loop {
-        let page = erasure::list(db, &after).await?;
-        let Some(last) = page.last() else { return Ok(()) };
-        after.clone_from(last);
-        subjects.extend(page);
-    }
-}
-
-/// Returns false, and does nothing, if `db` has no table for keys.
-async fn erase(db: &Cluster, subjects: &[String]) -> Result<bool> {
-    let has_table = erasure::has_table(db).await?;
-    if has_table {
-        erasure::erase_all(db, subjects).await?;
-    }
-    Ok(has_table)
 }
 
 fn count(subjects: &[String]) -> String {
