@@ -45,6 +45,16 @@ impl Operator {
         Ok(())
     }
 
+    /// Sends a file to a path below `/db/`, and returns the answer.
+    fn upload(&self, file: &str, path: &str) -> Result<serde_json::Value> {
+        let mut curl = Command::new("curl");
+        curl.args(["-sS", "--fail-with-body", "--noproxy", "*", "-T", file]);
+        curl.arg(format!("http://{}/db/{path}", self.cluster.servers()));
+        let output = curl.current_dir(self.dir.path()).output()?;
+        ensure!(output.status.success(), "{output:?}");
+        Ok(serde_json::from_slice(&output.stdout)?)
+    }
+
     /// Counts the keys in all pages of a database. A backup has the same pages, but compressed.
     fn copies(&self, name: &str) -> Result<usize> {
         self.run(&format!("dump {name} {name}.db"), 0)?;
@@ -255,5 +265,40 @@ async fn a_restore_repeats_the_erasures() -> Result<()> {
     let restore = format!("restore --replace --erasures {} shop shop.zst", operator.lists()?[0]);
     operator.says(&restore, 0, "repeated 1001 erasures")?;
     assert_eq!(keys.unseal(&ann).await?, None);
+    Ok(())
+}
+
+/// An operator restores by HTTP. The erasures hold as after the command, and a file without keys
+/// does not lose their list.
+#[cfg_attr(lacks = "curl", ignore = "needs curl")]
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_repeats_the_erasures() -> Result<()> {
+    let operator = Operator::start().await?;
+    let db = operator.database("shop")?;
+    schema::create_schema(&*db).await?;
+    let keys = Keys::open(db.clone()).await?;
+    let (ann, bob) = (keys.seal("ann", b"tea").await?, keys.seal("bob", b"rum").await?);
+    operator.run("backup shop shop.zst", 0)?;
+    operator.run("dump shop shop.db", 0)?;
+    keys.erase("ann").await?;
+
+    for (file, path) in [("shop.zst", "shop/backup?replace"), ("shop.db", "shop/file?replace")] {
+        let answer = operator.upload(file, path)?;
+        ensure!(answer["erasures"] == 1 && answer["warning"].is_null(), "{answer}");
+        ensure!(keys.unseal(&ann).await?.is_none() && keys.unseal(&bob).await?.is_some());
+    }
+    operator.upload("shop.db", "shop/file?replace&no_erasures")?;
+    ensure!(keys.unseal(&ann).await?.is_some());
+
+    let answer = operator.upload("shop.db", "lost/file?replace")?;
+    ensure!(answer["warning"].to_string().contains("erased keys may work again"), "{answer}");
+
+    let plain = rusqlite::Connection::open(operator.dir.path().join("plain.db"))?;
+    plain.execute_batch("CREATE TABLE t(a)")?;
+    let answer = operator.upload("plain.db", "plain/file?replace")?;
+    ensure!(answer["warning"].is_null(), "{answer}");
+    keys.erase("ann").await?;
+    let answer = operator.upload("plain.db", "shop/file?replace")?;
+    assert_eq!(answer["unrepeated_erasures"], serde_json::json!(["ann"]));
     Ok(())
 }

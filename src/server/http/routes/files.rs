@@ -6,6 +6,8 @@
 //!
 //! *Invariant*: a few megabytes of a file are in memory at a time. A failed upload changes nothing.
 
+mod erasures;
+
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use hyper::http::{HeaderValue, StatusCode};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::access::Need;
 use crate::backup::job::{add_origin, header_of, pieces};
@@ -24,6 +26,7 @@ use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
+use erasures::Erasures;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_base::memory::Held;
 use quire_base::phrases;
@@ -39,6 +42,35 @@ const TRANSFER_BYTES: u64 = 16 << 20;
 const STEP_MAX: Duration = Duration::from_secs(30);
 
 type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
+
+/// The answer to an upload or a copy.
+#[derive(Default, Serialize)]
+struct Imported {
+    bytes: u64,
+    /// Of the source of a copy.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+    /// Number of the erasures that were repeated.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    erasures: Option<usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    unrepeated_erasures: Vec<String>,
+}
+
+impl Imported {
+    fn warn(&mut self, warning: String) {
+        self.warning = Some(match self.warning.take() {
+            Some(earlier) => format!("{earlier}; {warning}"),
+            None => warning,
+        });
+    }
+
+    fn answer(&self) -> Answer {
+        Ok(json(&serde_json::to_value(self).unwrap_or_default()))
+    }
+}
 
 fn reserve(call: &HttpRequest) -> Result<Held, Problem> {
     call.take_permit()?;
@@ -212,7 +244,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     // The digest proves that the copy is the same. It need not be any better than its source.
     let name = format!("{to}{}", origins::COPY).as_str().into();
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
-    let mut answer = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
+    let mut copied = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.
         Err(problem) if problem.message.contains(phrases::NAME_TAKEN) => return Err(taken()),
         Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
@@ -226,8 +258,8 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
         }
         imported => imported?,
     };
-    answer["version"] = version.into();
-    Ok(json(&answer))
+    copied.version = Some(version);
+    copied.answer()
 }
 
 async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
@@ -265,37 +297,45 @@ async fn upload(
     digest: Option<u128>,
     pages: Pieces,
 ) -> Answer {
-    Ok(json(&import(call, target, digest, pages).await?))
+    import(call, target, digest, pages).await?.answer()
 }
 
-/// Imports `pages` as a client of the leader. Returns the JSON of the answer.
+/// Imports `pages` as a client of the leader.
 async fn import(
     call: &HttpRequest,
     target: ImportTarget,
     digest: Option<u128>,
     pages: Pieces,
-) -> Result<serde_json::Value, Problem> {
+) -> Result<Imported, Problem> {
+    let repeats_erasures = target.replace && !call.flag("no_erasures")?;
     let call = call.clone();
-    // In a task of its own, so that the import is removed at once if the client leaves.
+    // In a task of its own: if the client leaves, an unfinished import is removed at once, and a
+    // finished one still gets its erasures.
     let task = tokio::spawn(async move {
         let members = call.member().leadership().members.into_iter();
         let addresses =
             members.map(|member| quire_base::address::for_members(&member.address).to_owned());
         let dial = call.context().members.clone();
-        let options = Options { dial, call_timeout: STEP_MAX, ..Options::default() };
+        let options = Options { dial, call_timeout: STEP_MAX, create: false, ..Options::default() };
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
+        let erasures = match repeats_erasures {
+            true => Some(Erasures::read(client.clone(), target.name.to_string()).await),
+            false => None,
+        };
+
         let mut import = client.import(target).await.map_err(explain)?;
         let sent = send(&call, &mut import, digest, pages).await;
         if sent.is_err() {
             // If this fails, the leader removes the import after `timeouts.import`.
             let _ = import.cancel().await;
         }
-        let mut answer = serde_json::json!({ "bytes": bytes });
-        if let Some(warning) = sent? {
-            answer["warning"] = warning.into();
+
+        let mut imported = Imported { bytes, warning: sent?, ..Imported::default() };
+        if let Some(erasures) = erasures {
+            erasures.repeat(&mut imported).await;
         }
-        Ok(answer)
+        Ok(imported)
     });
     task.await.unwrap_or_else(|error| Err(Problem::unknown(error)))
 }
