@@ -21,7 +21,7 @@ on_engines!(sqlite, cluster:
     column_types_of_postgres,
     silent_connection, schema_again, schema_too_new,
     filters, extreme_positions, large_payloads, at_the_limits, malformed, conditions, one_seat,
-    several_logs, combined, append_only, follower, impatient_follower,
+    several_logs, combined, append_only, after_a_deleted_row, follower, impatient_follower,
     lease_renewal, lease_takeover, lease_rivals, lease_waits_for_write, lease_operator,
     checkpoints, snapshots, snapshot_of_fractions, erasure, damaged_seal,
 );

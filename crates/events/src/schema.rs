@@ -82,6 +82,19 @@ pub(crate) fn creation(dialect: Dialect) -> Vec<Statement> {
     updates_after(dialect, 0)
 }
 
+/// Returns the INSERT that adds the log with the kind `?1` and the name `?2`.
+pub(crate) fn add_log(dialect: Dialect) -> &'static str {
+    match dialect {
+        // SQLite would give out the id of a deleted row again, although its events stay.
+        Dialect::Sqlite => {
+            "INSERT INTO ev_log(id, kind, name) VALUES(1 + max( \
+             coalesce((SELECT max(id) FROM ev_log), 0), \
+             coalesce((SELECT max(log_id) FROM ev_event), 0)), ?1, ?2)"
+        }
+        Dialect::Postgres | Dialect::MariaDb => "INSERT INTO ev_log(kind, name) VALUES(?1, ?2)",
+    }
+}
+
 fn updates_after(dialect: Dialect, version: u64) -> Vec<Statement> {
     let missing = updates(dialect).into_iter().skip(version.min(VERSION) as usize);
     missing.flat_map(statements).map(Statement::new).collect()

@@ -316,6 +316,18 @@ pub async fn append_only(test: TestDb) -> Result<()> {
     Ok(())
 }
 
+/// An operator deletes a log's row by SQL, and its events stay. The next log begins empty, and
+/// takes appends.
+pub async fn after_a_deleted_row(test: TestDb) -> Result<()> {
+    Log::open(test.db.clone(), "a").await?.append(vec![event(), event()]).await?;
+    test.execute("DELETE FROM ev_log").await?;
+
+    let log = Log::open(test.db.clone(), "b").await?;
+    log.append(vec![event()]).await?;
+    assert_eq!(whole(&log).await?, [event()]);
+    Ok(())
+}
+
 /// A follower gives its calls up at all stages while another handle appends. It still gets each
 /// matching event once and in order. One that is ahead of the log is told so.
 pub async fn follower(test: TestDb) -> Result<()> {

@@ -16,8 +16,6 @@ use crate::schema;
 const FIND: &str = "SELECT id FROM ev_log WHERE kind = 'log' AND name = ?1 \
     AND (SELECT max(readable_from) FROM ev_schema) <= ?2";
 
-const CREATE: &str = "INSERT INTO ev_log(kind, name) VALUES('log', ?1) ON CONFLICT DO NOTHING";
-
 /// Looks for a log without asking a quorum. It may miss the log, or return an outdated id.
 pub(super) async fn find_quickly(
     db: &dyn Database,
@@ -83,7 +81,8 @@ pub(super) async fn list(db: &dyn Database) -> Result<String, Refusal> {
 pub(super) async fn create(db: &dyn Database, name: &str) -> Result<bool, Refusal> {
     let is_empty = schema::version(db).await? == 0;
     let mut statements = if is_empty { schema::creation(db.dialect()) } else { Vec::new() };
-    statements.push(Statement::new(CREATE).bind(name));
+    let create = db.dialect().unless_present(schema::add_log(db.dialect()), "id");
+    statements.push(Statement::new(create).bind("log").bind(name));
     let done = db.write(&WriteId::random(), statements.into()).await?;
     Ok(done.last().is_some_and(|done| done.rows == 1))
 }

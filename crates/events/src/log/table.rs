@@ -59,8 +59,7 @@ impl LogTable {
         if let Some(log) = LogTable::find(db, kind, name).await? {
             return Ok(log);
         }
-        let create =
-            db.dialect().unless_present("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)", "id");
+        let create = db.dialect().unless_present(schema::add_log(db.dialect()), "id");
         db.write(&WriteId::random(), Statement::new(create).bind(kind).bind(name).into()).await?;
         LogTable::find(db, kind, name).await?.ok_or_else(|| Error::Gone(name.to_owned()))
     }

@@ -326,7 +326,7 @@ impl EventStore for SqlEventStore {
         let table = self.free_table_name(stream).await?;
         let named = |sql| Statement::new(sql).bind(self.kind()).bind(stream);
         let register = vec![
-            named("INSERT INTO ev_log(kind, name) VALUES(?1, ?2)"),
+            named(schema::add_log(self.db.dialect())),
             named("SELECT id FROM ev_log WHERE kind = ?1 AND name = ?2"),
         ];
         // MariaDB allows CREATE only in a transaction without an id.
