@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 
+use quire_base::phrases::NOT_AUTHORIZED;
 use quire_base::{NodeId, Permission};
 
 use super::caller::{Caller, Proof};
@@ -35,7 +36,7 @@ pub(crate) enum Denied {
     Anonymous,
     #[error("the token, password or certificate is wrong, has expired, or was removed")]
     Invalid,
-    #[error("not authorized: {0}")]
+    #[error("{NOT_AUTHORIZED}{0}")]
     Lacks(String),
     #[error("this node has no contact with a leader, so it cannot check users: try another member")]
     Outdated,

@@ -5,9 +5,11 @@
 //! *Invariant*: a request id belongs to the next statement only. A statement that cannot carry the
 //! id is refused and does not run.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use crate::sqlite::{Ran, Request, Retention, Stored};
+use quire_base::phrases::ID_USED_BY_STATEMENT;
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, RequestId, limits};
 
@@ -24,6 +26,8 @@ const NOT_THIS: &str = "this statement cannot carry a request id; nothing was ru
 const NO_TRANSACTION: &str = "no transaction with a request id is open";
 const OUTCOME_TOO_LARGE: &str = "the outcome of the transaction is too large to be remembered; it \
     was not committed";
+static NOT_FOR_TRANSACTION: LazyLock<String> =
+    LazyLock::new(|| format!("{ID_USED_BY_STATEMENT}, not for a transaction; nothing was run"));
 
 pub(crate) struct OnceTransaction {
     request: Request,
@@ -133,10 +137,7 @@ impl Session {
             Some(Stored::Transaction { last_insert_rowid, changes, outcome }) => {
                 Err(Failure::AlreadyExecuted { last_insert_rowid, changes, outcome })
             }
-            // Begins with `phrases::ID_USED_BY_STATEMENT`.
-            Some(_) => Err(Failure::Once(
-                "this request id was used for a statement, not for a transaction; nothing was run",
-            )),
+            Some(_) => Err(Failure::Once(&NOT_FOR_TRANSACTION)),
         }
     }
 

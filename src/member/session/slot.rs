@@ -9,6 +9,7 @@ use futures::future::poll_immediate;
 use rusqlite::ffi;
 
 use crate::sqlite::{Cancel, SqlError};
+use quire_base::phrases::NOT_AUTHORIZED;
 use quire_base::sql::Verb;
 use quire_base::{Permission, limits};
 
@@ -31,8 +32,8 @@ impl Session {
         let only_reads = self.permission == Permission::Read;
         let is_immediate = work.verb == Verb::Begin && begins_writing(&work.sql);
         if only_reads && is_immediate {
-            let why = "not authorized: a transaction that writes needs the role write";
-            return Err(SqlError::new(ffi::SQLITE_AUTH, why).into());
+            let why = format!("{NOT_AUTHORIZED}a transaction that writes needs the role write");
+            return Err(SqlError::new(ffi::SQLITE_AUTH, &why).into());
         }
 
         let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();

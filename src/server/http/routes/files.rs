@@ -29,7 +29,7 @@ use crate::server::http::request::HttpRequest;
 use erasures::Erasures;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_base::memory::Held;
-use quire_base::phrases;
+use quire_base::phrases::NAME_TAKEN;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
 use quire_client::wire::code;
@@ -232,7 +232,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     call.catch_up().await?;
     let catalog = call.member().catalog();
     let store = catalog.by_name(&from).ok_or(Failure::NoDatabase(from.clone()))?;
-    let taken = || refused(format!("the database {to} exists: choose another name, or drop it"));
+    let taken = || refused(format!("the database {to} {NAME_TAKEN}, or drop it"));
     if catalog.by_name(&to).is_some() {
         return Err(taken());
     }
@@ -246,7 +246,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
     let mut copied = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.
-        Err(problem) if problem.message.contains(phrases::NAME_TAKEN) => return Err(taken()),
+        Err(problem) if problem.message.contains(NAME_TAKEN) => return Err(taken()),
         Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
             return Err(refused(format!("{from} was dropped or replaced during the copy")));
         }

@@ -14,6 +14,7 @@ use crate::data::upload::{UNCHANGED, upload};
 use crate::events::erasures::Erasures;
 use crate::output::escape;
 use crate::process::{note, remember_interruption, say, unless_interrupted};
+use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;
 
 use super::contents::{self, Present};
@@ -112,8 +113,8 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
         }
         Present::Unread | Present::Covered => ensure!(
             args.replace,
-            "the database {name} exists: choose another name, or use --replace to give up all its \
-             present rows{UNCHANGED}"
+            "the database {name} {NAME_TAKEN}, or use --replace to give up all its present \
+             rows{UNCHANGED}"
         ),
     }
     Ok(true)
