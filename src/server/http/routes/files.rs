@@ -66,10 +66,6 @@ impl Imported {
             None => warning,
         });
     }
-
-    fn answer(&self) -> Answer {
-        Ok(json(&serde_json::to_value(self).unwrap_or_default()))
-    }
 }
 
 fn reserve(call: &HttpRequest) -> Result<Held, Problem> {
@@ -259,7 +255,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
         imported => imported?,
     };
     copied.version = Some(version);
-    copied.answer()
+    Ok(json(&copied))
 }
 
 async fn admit_upload(call: &HttpRequest, act: &str) -> Result<(DatabaseName, Held), Problem> {
@@ -297,7 +293,7 @@ async fn upload(
     digest: Option<u128>,
     pages: Pieces,
 ) -> Answer {
-    import(call, target, digest, pages).await?.answer()
+    Ok(json(&import(call, target, digest, pages).await?))
 }
 
 /// Imports `pages` as a client of the leader.
