@@ -15,6 +15,8 @@ pub mod lexer;
 pub mod pragma;
 #[doc(hidden)]
 pub mod redact;
+#[doc(hidden)]
+pub mod references;
 
 use lexer::{Token, is_any, offset, scan, token, unquote};
 use pragma::Pragma;

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashSet};
 use anyhow::Result;
 
 use quire_base::sql::lexer::quoted;
+use quire_base::sql::references::lacks_parent;
 use quire_client::{Session, Value, params};
 
 use super::table::Table;
@@ -49,9 +50,9 @@ pub(super) async fn broken(
 ) -> Result<Vec<Broken>> {
     // A key that names no columns of its parent means the primary key.
     const KEYS: &str = r#"SELECT id, "table", "from",
-        coalesce("to", (SELECT name FROM pragma_table_info(key."table") WHERE pk = key.seq + 1), '')
+        coalesce("to", (SELECT name FROM pragma_table_info(key."table") WHERE pk = key.seq + 1))
         FROM pragma_foreign_key_list(?) AS key ORDER BY id, seq"#;
-    let rows: Vec<(i64, String, String, String)> =
+    let rows: Vec<(i64, String, String, Option<String>)> =
         session.query_as(KEYS, params![&*table.name]).await?;
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     for (id, parent, from, to) in rows {
@@ -66,23 +67,14 @@ pub(super) async fn broken(
             continue;
         };
 
-        let mut selected = Vec::new();
-        let mut present = Vec::new();
-        let mut equal = Vec::new();
-        for (from, to) in &pairs {
-            let (from, to) = (quoted(from), quoted(to));
-            selected.push(format!("+child.{from}"));
-            present.push(format!("child.{from} NOTNULL"));
-            equal.push(format!("parent.{to} = +child.{from}"));
-        }
+        let key: Vec<_> = pairs.iter().map(|(from, to)| (from.as_str(), to.as_deref())).collect();
+        let selected: Vec<_> =
+            key.iter().map(|(from, _)| format!("+child.{}", quoted(from))).collect();
         let query = format!(
-            "SELECT DISTINCT {} FROM {} AS child WHERE {} \
-             AND NOT EXISTS (SELECT 1 FROM {} AS parent WHERE {}) LIMIT {MISSING_MAX}",
+            "SELECT DISTINCT {} FROM {} AS child WHERE {} LIMIT {MISSING_MAX}",
             selected.join(", "),
             table.quoted,
-            present.join(" AND "),
-            quoted(&parent),
-            equal.join(" AND ")
+            lacks_parent(&parent, &key)
         );
         let found = session.query(&query, params![]).await?.rows;
         if !found.is_empty() {

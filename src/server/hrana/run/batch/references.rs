@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use crate::server::client::ClientError;
 use crate::server::http::statement::{JsonSession, sql_error};
 use crate::sqlite::tokens::quoted;
+use quire_base::sql::references::lacks_parent;
 
 /// Lists each column of each foreign key, with the parent's column if that exists.
 const COLUMNS: &str = "SELECT s.name, k.id, k.[table], k.[from], ( \
@@ -71,26 +72,13 @@ impl BrokenReferences {
 
 /// Returns a query for the values of one foreign key that no parent has, and their numbers of rows.
 fn orphans_query(child: &str, parent: &str, key: &[Column]) -> String {
-    let mut values = Vec::new();
-    let mut conditions = Vec::new();
-    let mut matches = Vec::new();
-    for (.., from, to) in key {
-        let from = format!("c.{}", quoted(from));
-        values.push(format!("quote({from})"));
-        conditions.push(format!("{from} IS NOT NULL"));
-        // With the plus sign, the parent's affinity and collation decide, as they do in SQLite.
-        matches.extend(to.iter().map(|to| format!("p.{} = +{from}", quoted(to))));
-    }
-
-    // Without the parent's table or columns, each reference is broken.
-    if matches.len() == key.len() {
-        let (parent, matches) = (quoted(parent), matches.join(" AND "));
-        conditions.push(format!("NOT EXISTS (SELECT 1 FROM main.{parent} p WHERE {matches})"));
-    }
+    let key: Vec<_> = key.iter().map(|(.., from, to)| (from.as_str(), to.as_deref())).collect();
+    let values: Vec<_> =
+        key.iter().map(|(from, _)| format!("quote(child.{})", quoted(from))).collect();
     format!(
-        "SELECT {}, count(*) FROM main.{} c WHERE {} GROUP BY 1",
+        "SELECT {}, count(*) FROM main.{} AS child WHERE {} GROUP BY 1",
         values.join(" || ', ' || "),
         quoted(child),
-        conditions.join(" AND ")
+        lacks_parent(parent, &key)
     )
 }
