@@ -16,7 +16,7 @@ use object_store::{BackoffConfig, ClientConfigKey, RetryConfig};
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Id};
 
-use crate::place::blocking;
+use crate::threads::blocking;
 pub use traffic::Requests;
 use traffic::Traffic;
 

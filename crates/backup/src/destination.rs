@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
 
-use super::place::blocking;
+use super::threads::blocking;
 
 /// Time limit for looking at directories. A network disk may hang.
 const LOOK_MAX: Duration = Duration::from_secs(5);

@@ -19,7 +19,8 @@ use futures::stream::{self, BoxStream};
 use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
 use ring::digest::{SHA256, digest};
 
-use super::place::{Place, PlaceError, blocking};
+use super::place::{Place, PlaceError};
+use super::threads::blocking;
 
 pub const SUFFIX: &str = ".age";
 

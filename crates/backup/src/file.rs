@@ -15,8 +15,9 @@ use quire_store::pages::page_hash;
 
 use super::encryption::{self, Identities, KeyError, Pieces, Recipients};
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
-use super::place::{Place, PlaceError, Upload, blocking};
+use super::place::{Place, PlaceError, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
+use super::threads::blocking;
 
 /// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
 /// After an error there is no file, unless the error says so.

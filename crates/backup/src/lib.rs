@@ -35,9 +35,11 @@ pub mod retention;
 #[doc(hidden)]
 pub mod scratch;
 pub mod stream;
+mod threads;
 
 pub use file::{BackupReader, is_sound, write, write_to};
 pub use format::{Header, MAGIC};
 /// The name of [`listing`] in earlier releases.
 pub use listing as archive;
-pub use place::{Place, PlaceError, blocking};
+pub use place::{Place, PlaceError};
+pub use threads::blocking;

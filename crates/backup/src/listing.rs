@@ -16,8 +16,9 @@ use quire_base::DatabaseName;
 
 use super::encryption::{self, Recipients};
 use super::format::Header;
-use super::place::{Place, PlaceError, blocking};
+use super::place::{Place, PlaceError};
 use super::retention::Retention;
+use super::threads::blocking;
 
 const SUFFIX: &str = ".db.zst";
 

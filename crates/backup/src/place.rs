@@ -19,10 +19,11 @@ use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt as _, WriteMultipart};
 use tempfile::NamedTempFile;
 
-use quire_base::{Executor, limits};
+use quire_base::limits;
 use quire_disk::directory_of;
 
 use crate::bucket::{Clients, explain};
+use crate::threads::blocking;
 
 /// Size of the parts of an upload. S3 takes 10,000 parts, so a backup may have 80 GiB.
 const UPLOAD_PART_BYTES: usize = 8 << 20;
@@ -86,14 +87,6 @@ impl fmt::Display for Place {
             Place::Bucket { bucket, key, .. } => write!(f, "s3://{bucket}/{key}"),
         }
     }
-}
-
-/// Runs `work` on a thread that may block.
-pub async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    let done = Executor::Threads.blocking(work).await;
-    done.unwrap_or_else(|| Err(io::Error::other("the program is stopping")))
 }
 
 impl Place {

@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{Stream, TryStreamExt as _};
 
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
-use super::place::blocking;
+use super::threads::blocking;
 
 /// Collects the pieces of a stream, so that a reader can take any number of bytes.
 pub struct Collected<S> {

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
-use super::choosing::succession::Predecessor;
 use super::directory::ROOT;
 use crate::place::{Place, PlaceError};
 
@@ -30,6 +29,23 @@ const EARLIER_NAMES_MAX: usize = 8;
 
 /// Reads of a file that keeps changing.
 const READS_MAX: usize = 4;
+
+/// A cluster that another one was restored from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    pub cluster: String,
+    /// The sum of the versions that its archives showed to the restore, and their last time on its
+    /// own clock. Both are 0 after a restore of backups.
+    pub commits: u64,
+    #[serde(default)]
+    pub latest_ms: u64,
+    /// Time of the restore.
+    #[serde(default)]
+    pub since_ms: u64,
+    /// True if the restore has failed for a database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {

@@ -52,14 +52,14 @@ pub use writer::{Run, Writer};
 #[doc(hidden)]
 pub use choosing::choice::{Wanted, select};
 pub use choosing::plan::{Lack, Missing, Plan, Scope, plan, plan_some};
-pub use choosing::succession::{Claim, Predecessor, successors};
+pub use choosing::succession::{Claim, successors};
 pub use choosing::survey::Survey;
 pub use choosing::unclear::{Alternative, Unclear};
 pub use condition::{Condition, Witness, check_storage};
 pub use details::walk::{Step, Walk, version_near};
 pub use details::{REPLAYED_BYTES_MAX, add_details};
 pub use directory::renew_mark;
-pub use facts::{Ancestor, Facts, Known, Leader, Origin};
+pub use facts::{Ancestor, Facts, Known, Leader, Origin, Predecessor};
 pub use rebuild::lacks_start;
 pub use segment::PageUse;
 pub use summary::{Notable, Report, report};

@@ -12,8 +12,9 @@ use quire_store::pages::{ChangedPage, DeltaHeader, is_page_size};
 
 use crate::encryption::{self, Identities};
 use crate::format::{hexadecimal, read_skippable, skippable};
-use crate::place::{Place, blocking};
+use crate::place::Place;
 use crate::stream::Collected;
+use crate::threads::blocking;
 
 const FORMAT: u32 = 1;
 

@@ -13,7 +13,8 @@ use super::name::{Kind, Link, Name, RANDOM_BITS, began_ms};
 use super::segment::{Batch, put_record};
 use crate::encryption::{self, Pieces, Recipients};
 use crate::format::{Header, compress};
-use crate::place::{Place, blocking};
+use crate::place::Place;
+use crate::threads::blocking;
 
 /// This many segments become one, and this many of those become one again.
 pub(super) const MERGED: usize = if cfg!(test) { 3 } else { 16 };

@@ -10,31 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
-
 use quire_base::DatabaseName;
 
 use super::as_of::AsOf;
 use super::survey::Survey;
-use crate::history::facts::{Known, Origin};
+use crate::history::facts::{Known, Origin, Predecessor};
 use crate::history::line::Line;
-
-/// A cluster that another one was restored from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Predecessor {
-    pub cluster: String,
-    /// The sum of the versions that its archives showed to the restore, and their last time on its
-    /// own clock. Both are 0 after a restore of backups.
-    pub commits: u64,
-    #[serde(default)]
-    pub latest_ms: u64,
-    /// Time of the restore.
-    #[serde(default)]
-    pub since_ms: u64,
-    /// True if the restore has failed for a database.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_partial: bool,
-}
 
 /// What a place knows of one cluster.
 pub struct Claim<'a> {
