@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Runs one Go program against Quire and its peers, and prints the table of docs/performance.md.
 
-The stores take turns, each alone on the machine and new in each round. On Debian:
+The stores take turns, each alone on the machine and new in each round. With --together, all are
+loaded once, and then take short turns. On Debian:
 
     apt-get install curl etcd-server gcc go-dqlite golang-go libsqlite3-dev \\
         golang-etcd-server-dev golang-github-{canonical-go-dqlite,lib-pq,mattn-go-sqlite3}-dev
@@ -12,6 +13,7 @@ PostgreSQL is the one whose `initdb` is first in PATH. For the newest:
 """
 
 import argparse
+import contextlib
 import functools
 import json
 import statistics
@@ -19,6 +21,7 @@ import subprocess
 import sys
 import time
 from collections import defaultdict
+from collections.abc import Generator, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -75,6 +78,8 @@ QUIET_BYTES = 1 << 20
 QUIET_SECONDS = 4
 SETTLE_SECONDS_MAX = 30
 ROUND_SECONDS_MAX = 7200
+# With --together, each write adds to what the later ones find.
+WRITE_ROUNDS_MAX = 3
 
 
 @dataclass(frozen=True)
@@ -111,40 +116,71 @@ def settle(disk: str) -> None:
             return
 
 
-def run_workloads(command: list[str], workloads: list[str], disk: str) -> list[Round]:
-    """Runs the Go program, which waits before and after each workload."""
-    rounds: list[Round] = []
+def run_workloads(
+    program: str, flags: list[str], workloads: list[str], args: argparse.Namespace
+) -> Generator[Round, None, None]:
+    """Runs the Go program, which waits before and after each workload. It is idle at each yield."""
+    options = ["-steps", f"-seconds={args.seconds}", *([f"-rows={args.rows}"] if args.rows else [])]
+    command = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), program, *flags, *options]
+    command += [with_extent(workload, args) for workload in workloads]
+    finished: list[Round] = []
     counters: list[int] = []
-    limited = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), *command]
-    with subprocess.Popen(limited, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
-        for line in program.stdout or []:
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as load:
+        for line in load.stdout or []:
             if line != "\n":
-                rounds.append(Round(**json.loads(line), written_bytes=counters[-1] - counters[-2]))
+                finished.append(Round(**json.loads(line), written_bytes=counters[-1] - counters[-2]))
                 continue
+            if finished:
+                yield finished.pop()
             is_counted = workloads[len(counters) // 2] in GROWN_WRITES
             has_ended = len(counters) % 2 == 1
             if is_counted and has_ended:
-                settle(disk)
-            counters.append(stores.written_bytes(disk) if is_counted else 0)
-            print(file=program.stdin, flush=True)
-    if program.returncode != 0:
+                settle(args.disk)
+            counters.append(stores.written_bytes(args.disk) if is_counted else 0)
+            print(file=load.stdin, flush=True)
+    if load.returncode != 0:
         sys.exit("the load failed")
-    return rounds
+    yield from finished
+
+
+def in_turn(names: list[str], turn: int) -> list[str]:
+    return names[::-1] if turn % 2 else names
+
+
+def run_apart(
+    program: str, contestants: dict[str, stores.Start], args: argparse.Namespace
+) -> Iterator[tuple[str, Round]]:
+    for turn in range(args.rounds):
+        for name in in_turn(list(contestants), turn):
+            with stores.scratch(args.disk) as place:
+                for result in run_workloads(program, contestants[name](*place), args.workloads, args):
+                    yield name, result
+
+
+def run_together(
+    program: str, contestants: dict[str, stores.Start], args: argparse.Namespace
+) -> Iterator[tuple[str, Round]]:
+    """The speed of a machine changes less between turns of seconds than between turns of minutes."""
+    workloads = args.workloads[:1]
+    for workload in args.workloads[1:]:
+        workloads += [workload] * (min(args.rounds, WRITE_ROUNDS_MAX) if workload in GROWN_WRITES else args.rounds)
+
+    with contextlib.ExitStack() as running:
+        runs = {}
+        for name, start in contestants.items():
+            flags = start(*running.enter_context(stores.scratch(args.disk)))
+            runs[name] = running.enter_context(contextlib.closing(run_workloads(program, flags, workloads, args)))
+        for turn in range(len(workloads)):
+            for name in in_turn(list(contestants), turn):
+                yield name, next(runs[name])
 
 
 def measure(program: str, contestants: dict[str, stores.Start], args: argparse.Namespace) -> Results:
     results: Results = {workload: defaultdict(list) for workload in args.workloads}
-    names = list(contestants)
-    options = ["-steps", f"-seconds={args.seconds}", *([f"-rows={args.rows}"] if args.rows else [])]
-    workloads = [with_extent(workload, args) for workload in args.workloads]
-    for turn in range(args.rounds):
-        for name in reversed(names) if turn % 2 else names:
-            with stores.scratch(args.disk) as (directory, running):
-                flags = contestants[name](directory, running)
-                rounds = run_workloads([program, *flags, *options, *workloads], args.workloads, args.disk)
-            for result in rounds:
-                results[result.workload][name].append(result)
-                print(f"round {turn + 1}, {name}, {result.workload}: {describe([result])}", file=sys.stderr)
+    for name, result in (run_together if args.together else run_apart)(program, contestants, args):
+        rounds = results[result.workload][name]
+        rounds.append(result)
+        print(f"round {len(rounds)}, {name}, {result.workload}: {describe([result])}", file=sys.stderr)
     return results
 
 
@@ -225,6 +261,7 @@ def main() -> None:
         help="the round trip between members; without a number, 0.5 ms for clients too",
     )
     parser.add_argument("--rows", type=int, help="run the workloads of a grown table with that many rows")
+    parser.add_argument("--together", action="store_true", help="with --rows: load each store only once")
     parser.add_argument("--workloads", nargs="+", choices=TITLES)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=2)
@@ -237,6 +274,8 @@ def main() -> None:
         args.peers = ["PostgreSQL", "SQLite"] if args.rows else list(PEERS)
     if GROWN.keys() & args.workloads and (args.workloads[0] != "grown-load:1" or (args.rows or 0) < 10_000):
         parser.error("a grown table needs --rows 10000 or more, and grown-load:1 as its first workload")
+    if args.together and not (args.rows and GROWN.keys() >= set(args.workloads)):
+        parser.error("--together takes only the workloads of --rows")
     if not (args.peers or args.earlier) or args.rounds < 1:
         parser.error("a comparison needs a round, and a peer or --earlier")
     if args.delay is not None and set(args.peers) - {"PostgreSQL"}:

@@ -27,6 +27,8 @@ var (
 
 	// Orders are numbered as they are drawn, from 0.
 	drawnOrders atomic.Int64
+	// Each round of grown-index makes another one.
+	drawnIndexes atomic.Int64
 
 	grownTables = []string{
 		`CREATE TABLE orders(id TEXT PRIMARY KEY, customer INTEGER NOT NULL, email TEXT NOT NULL,
@@ -121,7 +123,7 @@ func sumOrders(c sqlClient, _ *rand.Rand) request {
 }
 
 func indexOrders(c sqlClient, _ *rand.Rand) request {
-	return c.send("CREATE INDEX orders_amount ON orders(amount, created)")
+	return c.send(fmt.Sprintf("CREATE INDEX orders_amount_%d ON orders(amount, created)", drawnIndexes.Add(1)))
 }
 
 // readOrders fails unless the query returns that many rows.

@@ -13,6 +13,7 @@
 //! | `retention` | removes old backups |
 //! | `destination` | the spellings of a schedule's place |
 //! | `scratch` | the directory for temporary copies |
+//! | `threads` | runs work that may block |
 //! | `history` | the continuous archive: each commit, between backups |
 //!
 //! Programs use this crate through `quire::backup`.
