@@ -419,6 +419,25 @@ async fn a_dead_member_is_replaced_by_one_change() -> Result<()> {
     Ok(())
 }
 
+/// A machine has been dead for some time, so the leader gives its vote to the new member at once.
+/// `replace` then only removes it.
+#[tokio::test]
+async fn a_dead_member_that_has_lost_its_vote_is_replaced() -> Result<()> {
+    let mut cluster = Cluster::start_with(automatic(3)).await?;
+    cluster.wait_for_roles("VVV").await?;
+    let dead = cluster.wait_for_leader().await? % 3 + 1;
+    cluster.kill(dead)?;
+    let new = cluster.grow()?;
+    let roles = |of_dead| -> String {
+        (1..=new).map(|of| if of == dead { of_dead } else { 'V' }).collect()
+    };
+    cluster.wait_for_roles(&roles('-')).await?;
+
+    let replaced = cluster.quire(&["cluster", "replace", &dead.to_string()])?;
+    ensure!(replaced.status.success(), "{replaced:?}");
+    cluster.wait_for_roles(&roles(' ')).await
+}
+
 /// `replace` waits for a new member that is listed, but has not answered yet.
 #[tokio::test]
 async fn a_replacement_that_is_not_ready_is_waited_for() -> Result<()> {

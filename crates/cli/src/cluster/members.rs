@@ -220,7 +220,8 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             named.asked.change(async |client| client.remove(id).await).await
         }
         ClusterCommand::Replace { named, new } => {
-            let old = named.find().await?.id;
+            let old = named.find().await?;
+            let (old_votes, old) = (role_of(&old) == Some(Role::Voter), old.id);
             let client = named.asked.client()?;
             ensure!(
                 client.leader().await?.id != old,
@@ -230,14 +231,14 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
                 Some(new) => {
                     let new = find(&client, new).await?;
                     ensure!(
-                        role_of(&new) != Some(Role::Voter),
+                        !old_votes || role_of(&new) != Some(Role::Voter),
                         "member {} is a voter already: name a member without a vote",
                         new.id
                     );
                     Some(new.id)
                 }
                 None => {
-                    named.asked.wait_for_spare(&client, old).await?;
+                    named.asked.wait_for_spare(&client).await?;
                     None
                 }
             };
@@ -358,14 +359,14 @@ impl RequestArgs {
         }
     }
 
-    /// Waits until the cluster has another member without a vote, which can replace `old`. If there
-    /// is no such member yet, tells the user how to start another node.
-    async fn wait_for_spare(&self, client: &Client, old: u64) -> Result<()> {
+    /// Waits until the cluster has a member without a vote, and tells the user how to start one.
+    /// That may be the member to replace: the leader gives a dead one's vote to a new one by itself.
+    async fn wait_for_spare(&self, client: &Client) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
             let members = client.cluster().await?;
             let voter = Role::Voter.code();
-            if members.iter().any(|member| member.id != old && member.role != Some(voter)) {
+            if members.iter().any(|member| member.role != Some(voter)) {
                 return Ok(());
             }
             let known: Vec<String> =
