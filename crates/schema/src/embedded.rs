@@ -74,8 +74,11 @@ impl Migrations {
     ///
     /// A file is refused or fails. The error says whether anything may have been applied.
     pub async fn run(&self, database: &quire_client::Database) -> Result<Vec<String>, Error> {
-        let selection =
-            Selection { allows_out_of_order: self.allows_out_of_order, ..Selection::default() };
+        let selection = Selection {
+            allows_out_of_order: self.allows_out_of_order,
+            allows_newer: true,
+            ..Selection::default()
+        };
         let mut folder = Folder::read_at(&Location::embedded(self.folder), &selection)?;
         folder.is_embedded = true;
         let migration = Migration {

@@ -64,6 +64,9 @@ pub struct MigrateArgs {
     /// Also run a new file that comes before an applied one, as after the merge of a branch
     #[arg(long)]
     out_of_order: bool,
+    /// Succeed, and run nothing, if the database has all these files and more, as in a rollback
+    #[arg(long, conflicts_with = "third")]
+    allow_newer: bool,
     /// Leave out this file or directory; one * stands for any text; may be repeated
     #[arg(long, value_name = "NAME")]
     skip: Vec<String>,
@@ -130,6 +133,7 @@ pub(crate) async fn run(
         is_recursive: args.recursive,
         is_numeric: args.numeric_order,
         allows_out_of_order: args.out_of_order,
+        allows_newer: args.allow_newer,
         placeholders: args.placeholder.iter().cloned().collect(),
     };
     let folder = &Folder::read(Path::new(dir), &selection)?;

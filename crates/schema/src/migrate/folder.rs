@@ -27,6 +27,8 @@ pub struct Selection {
     pub is_numeric: bool,
     /// Runs a new file even if it comes before an applied one.
     pub allows_out_of_order: bool,
+    /// Accepts a database that has all the files, and further ones of a newer release.
+    pub allows_newer: bool,
     /// Value of each placeholder `${NAME}`.
     pub placeholders: BTreeMap<String, String>,
 }
@@ -57,7 +59,8 @@ pub struct Folder {
     pub(super) is_reordered: bool,
     pub(super) is_prisma: bool,
     pub(super) allows_out_of_order: bool,
-    /// True for a part of a program. A newer build of that may have applied further files.
+    pub(super) allows_newer: bool,
+    /// True for a part of a program.
     pub(crate) is_embedded: bool,
     pub down_files: Vec<String>,
     /// The other entries that do not run.
@@ -76,6 +79,7 @@ impl Folder {
             placeholders: selection.placeholders.clone(),
             is_prisma: dir.join("migration_lock.toml").exists(),
             allows_out_of_order: selection.allows_out_of_order,
+            allows_newer: selection.allows_newer,
             ..Folder::default()
         };
         folder.check_skipped(dir, selection)?;

@@ -31,9 +31,8 @@ impl<'a> Plan<'a> {
         let applied = history::read(tx).await?;
         let is_first_run = applied.is_empty();
         let comparison = Comparison::of(folder, applied);
-        if folder.is_embedded && comparison.is_ahead_of(folder) {
-            // The repeatable files of this build would replace those of the newer one.
-            return Ok(Plan { pending: Vec::new(), lacks_history: false, warnings: Vec::new() });
+        if comparison.is_ahead_of(folder) {
+            return Plan::for_newer_database(folder, &comparison);
         }
         let mut others = Others::read(tx, folder, &comparison).await?;
 
@@ -94,6 +93,20 @@ impl<'a> Plan<'a> {
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         warnings.extend(warn_of_directories(&pending));
         Ok(Plan { pending, lacks_history, warnings })
+    }
+
+    /// Runs nothing: the folder's repeatable files would replace those of the newer release.
+    fn for_newer_database(folder: &Folder, comparison: &Comparison) -> Result<Plan<'a>, Error> {
+        if !folder.allows_newer {
+            comparison.missing.iter().try_for_each(|entry| entry.check(folder)).map_err(
+                |error| {
+                    Error::other(format!(
+                        "{error}. To roll back to an older folder, pass --allow-newer"
+                    ))
+                },
+            )?;
+        }
+        Ok(Plan { pending: Vec::new(), lacks_history: false, warnings: Vec::new() })
     }
 }
 

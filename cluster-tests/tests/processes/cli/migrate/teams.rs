@@ -31,6 +31,25 @@ async fn a_late_file_runs_out_of_order() -> Result<()> {
     Ok(())
 }
 
+/// A rollback runs the pipeline of the release before. With its option, the older folder passes,
+/// but a renamed file still does not run again.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_older_folder_of_a_rollback_passes() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_rolled_back");
+    let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
+    let command = ["migrate", name, dir, "--allow-newer"];
+    run(cluster, &command)?;
+
+    fs::remove_file(format!("{dir}/2_b.sql"))?;
+    refused(&cluster.quire(&command[..3])?, "pass --allow-newer")?;
+    assert_eq!(run(cluster, &command)?, "m_rolled_back: up to date\n");
+
+    fs::write(format!("{dir}/3_b.sql"), SECOND)?;
+    refused(&cluster.quire(&command)?, "2_b.sql was applied, but is missing")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 12);
+    Ok(())
+}
+
 /// A repair accepts an edit. It runs nothing, and never records a file that has not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repair_accepts_only_the_edits_of_applied_files() -> Result<()> {
