@@ -35,25 +35,28 @@ fn page() -> String {
     let mut quire = super::command();
     quire.build();
 
-    let mut uses: BTreeMap<String, usize> = BTreeMap::new();
+    let mut uses: BTreeMap<(Option<&str>, String), usize> = BTreeMap::new();
     for command in with_subcommands(&quire) {
         for flag in own_arguments(command).filter(|it| !it.is_positional()) {
-            *uses.entry(describe(flag)).or_default() += 1;
+            *uses.entry((flag.get_long(), describe(flag))).or_default() += 1;
         }
     }
-    uses.retain(|_, count| *count >= SHARED_MIN);
+    // A section names a shared flag only, so a name can stand for one description: its commonest.
+    let mut uses = Vec::from_iter(uses.into_iter().filter(|(_, count)| *count >= SHARED_MIN));
+    uses.sort_by_key(|(_, count)| *count);
+    let shared: BTreeMap<Option<&str>, String> = uses.into_iter().map(|(flag, _)| flag).collect();
 
     let mut page = INTRODUCTION.to_owned();
     page += "\n## Shared flags\n\nEach command takes these:\n\n";
     page.extend(quire.get_arguments().filter(|it| it.is_global_set()).map(describe));
     page += "\nA command takes these if its section names them:\n\n";
-    page.extend(uses.keys().map(String::as_str));
+    page.extend(shared.values().map(String::as_str));
 
     for (subject, names) in SUBJECTS {
         let _ = write!(page, "\n## {subject}\n");
         let commands = names.iter().filter_map(|name| quire.find_subcommand(name));
         for command in commands.flat_map(with_subcommands) {
-            page += &section(command, |flag| uses.contains_key(&describe(flag)));
+            page += &section(command, |flag| shared.values().any(|it| *it == describe(flag)));
         }
     }
     page
