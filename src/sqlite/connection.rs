@@ -215,7 +215,7 @@ impl Connection {
 
     pub fn take_published(&self) -> Vec<Published> {
         let published = self.link.take_published();
-        self.statistics.note_published(&published);
+        self.announce_statistics(&published);
         published
     }
 

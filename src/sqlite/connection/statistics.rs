@@ -23,7 +23,7 @@ pub(super) struct Statistics {
     analyzed: Analyzed,
     /// Its value when the connection last loaded them.
     loaded: Cell<u64>,
-    /// Set from a statement that may run ANALYZE until the connection's next commit.
+    /// Set from a statement that may run ANALYZE until its transaction has ended.
     may_change: Cell<bool>,
 }
 
@@ -33,14 +33,6 @@ impl Statistics {
             sql::words(sql).next().is_some_and(|it| it.eq_ignore_ascii_case("ANALYZE"));
         if is_analyze || pragma::writes(sql) {
             self.may_change.set(true);
-        }
-    }
-
-    pub(super) fn note_published(&self, published: &[Published]) {
-        if let Some(last) = published.last()
-            && self.may_change.take()
-        {
-            self.analyzed.0.store(last.point.version, Ordering::Relaxed);
         }
     }
 
@@ -56,6 +48,23 @@ impl Connection {
     pub(crate) fn planning_with(mut self, analyzed: &Analyzed) -> Connection {
         self.statistics.analyzed = analyzed.clone();
         self
+    }
+
+    /// Tells the other connections about an ANALYZE, once its transaction has ended.
+    pub(super) fn announce_statistics(&self, published: &[Published]) {
+        let Statistics { analyzed, may_change, .. } = &self.statistics;
+        if !may_change.get() {
+            return;
+        }
+        if let Some(last) = published.last() {
+            analyzed.0.store(last.point.version, Ordering::Relaxed);
+            may_change.set(false);
+        } else if self.is_autocommit() {
+            // `ANALYZE sqlite_schema` changes no page. It loads the statistics that were edited
+            // before. Without the write slot, another ANALYZE may have noted a later version.
+            analyzed.0.fetch_max(self.link.newest().version, Ordering::Relaxed);
+            may_change.set(false);
+        }
     }
 
     /// Returns a `PRAGMA optimize` for all tables. Under `query_only`, that would only fail more often.

@@ -3,28 +3,53 @@
 use super::*;
 
 const GROW: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)";
+const SCHEMA: &str = "CREATE TABLE t(a, b); CREATE INDEX by_a ON t(a); CREATE INDEX by_b ON t(b)";
+
+/// Asks a reader, and the connection of a transaction.
+async fn assert_all_plan_with(shop: &quire_client::Database, index: &str) {
+    let explain = "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a = 1 AND b = 1";
+    let mut transaction = shop.begin().await.unwrap();
+    let in_transaction = transaction.query(explain, ()).await.unwrap();
+    transaction.commit().await.unwrap();
+    for plan in [shop.query(explain, ()).await.unwrap(), in_transaction] {
+        let plan = format!("{:?}", plan.rows);
+        assert!(plan.contains(index), "{plan}");
+    }
+}
 
 #[tokio::test(start_paused = true)]
 async fn optimize_analyzes_a_grown_table_and_every_connection_follows() {
     let trio = Trio::start().await;
     let shop = trio.client().database("shop");
-    let schema = "CREATE TABLE t(a, b); CREATE INDEX by_a ON t(a); CREATE INDEX by_b ON t(b)";
-    shop.execute_batch(schema).await.unwrap();
+    shop.execute_batch(SCHEMA).await.unwrap();
 
     for (rows, values, index) in [(20, "i, 0", "by_a"), (1500, "0, i", "by_b")] {
         shop.execute(&format!("{GROW} INSERT INTO t SELECT {values} FROM n"), (rows,))
             .await
             .unwrap();
         shop.execute("PRAGMA optimize", ()).await.unwrap();
+        assert_all_plan_with(&shop, index).await;
+    }
+}
 
-        let explain = "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a = 1 AND b = 1";
-        let mut transaction = shop.begin().await.unwrap();
-        let in_transaction = transaction.query(explain, ()).await.unwrap();
-        transaction.commit().await.unwrap();
-        for plan in [shop.query(explain, ()).await.unwrap(), in_transaction] {
-            let plan = format!("{:?}", plan.rows);
-            assert!(plan.contains(index), "{plan}");
-        }
+#[tokio::test(start_paused = true)]
+async fn every_connection_follows_statistics_that_were_edited() {
+    let trio = Trio::start().await;
+    let shop = trio.client().database("shop");
+    shop.execute_batch(SCHEMA).await.unwrap();
+    let without_samples = "INSERT INTO t VALUES (1, 1); ANALYZE; DELETE FROM sqlite_stat4";
+    shop.execute_batch(without_samples).await.unwrap();
+
+    for (index, script) in [
+        ("by_a", "EDIT; ANALYZE sqlite_schema"),
+        ("by_b", "EDIT; ANALYZE sqlite_master"),
+        ("by_a", "BEGIN; EDIT; ANALYZE sqlite_schema; COMMIT"),
+        ("by_b", "EDIT; BEGIN; ANALYZE sqlite_schema; COMMIT"),
+    ] {
+        let edit =
+            format!("UPDATE sqlite_stat1 SET stat = iif(idx = '{index}', '1000 1', '1000 500')");
+        shop.execute_batch(&script.replace("EDIT", &edit)).await.unwrap();
+        assert_all_plan_with(&shop, index).await;
     }
 }
 
