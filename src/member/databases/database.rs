@@ -133,7 +133,7 @@ pub struct Borrowed {
     /// Boxed so that moves are cheap: the futures of a request move the connection many times.
     pub connection: Box<Connection>,
     /// Epoch in which the connection was opened. A connection on the head version is valid only in
-    /// that epoch. Always 0 for a reader, because a reader is valid in every epoch.
+    /// that epoch. No pool lends a connection of an earlier one.
     pub epoch: u64,
 }
 
@@ -312,9 +312,10 @@ impl Database {
         account: &Arc<Account>,
         permission: Permission,
     ) -> Result<Borrowed, SqlError> {
-        // Readers see applied versions only, so they stay valid in every epoch.
+        // A reader of an earlier epoch is valid, but may have missed another leader's ANALYZE.
         let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
-        self.borrow(&self.readers, 0, options).inspect(|it| it.connection.lend(account, permission))
+        self.borrow(&self.readers, self.store.epoch(), options)
+            .inspect(|it| it.connection.lend(account, permission))
     }
 
     /// Borrows a connection on the head version, for the use of one session alone. The connection's

@@ -15,7 +15,8 @@ impl Connection {
     /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
     /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
     pub(super) fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
-        if self.link.knows_schema() || sql::control(sql).is_some() {
+        let new_statistics = self.new_statistics();
+        if (self.link.knows_schema() && new_statistics.is_none()) || sql::control(sql).is_some() {
             return Ok(());
         }
         self.recorder.note_other_writer();
@@ -24,8 +25,6 @@ impl Connection {
         // read. So until the client's transaction has read, the schema version is taken directly
         // from the store.
         let reads_nothing = !self.is_autocommit() && !self.link.holds_version();
-        let has_new_statistics =
-            !self.link.holds_version() && self.statistics.take_outdated(self.link.newest().version);
         let version = if reads_nothing && let Ok(version) = self.link.newest_schema() {
             version
         } else {
@@ -34,8 +33,12 @@ impl Connection {
             self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
 
-        if self.schema_version.swap(version, Ordering::Relaxed) != version || has_new_statistics {
+        let has_changed = self.schema_version.swap(version, Ordering::Relaxed) != version;
+        if has_changed || new_statistics.is_some() {
             self.forget_schema()?;
+        }
+        if let Some(analyzed) = new_statistics {
+            self.statistics.note_loaded(analyzed);
         }
 
         // Without a snapshot, the next statement may read a newer version, and must check again.

@@ -2,7 +2,7 @@
 //! them only with the schema, and a pooled connection may never load that again.
 //!
 //! The leader notes the commit in memory. A follower's connections get new statistics with the
-//! next change of the schema.
+//! next change of the schema. A new leader opens new connections.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -36,10 +36,8 @@ impl Statistics {
         }
     }
 
-    /// Returns true, once, if a statement on `version` needs the statistics loaded again.
-    pub(super) fn take_outdated(&self, version: u64) -> bool {
-        let analyzed = self.analyzed.0.load(Ordering::Relaxed);
-        version >= analyzed && self.loaded.replace(analyzed) != analyzed
+    pub(super) fn note_loaded(&self, analyzed: u64) {
+        self.loaded.set(analyzed);
     }
 }
 
@@ -48,6 +46,15 @@ impl Connection {
     pub(crate) fn planning_with(mut self, analyzed: &Analyzed) -> Connection {
         self.statistics.analyzed = analyzed.clone();
         self
+    }
+
+    /// Returns the version of an ANALYZE that the next statement sees, but has not loaded.
+    pub(super) fn new_statistics(&self) -> Option<u64> {
+        let analyzed = self.statistics.analyzed.0.load(Ordering::Relaxed);
+        let is_new = analyzed != self.statistics.loaded.get()
+            && !self.link.holds_version()
+            && self.link.newest().version >= analyzed;
+        is_new.then_some(analyzed)
     }
 
     /// Tells the other connections about an ANALYZE, once its transaction has ended.

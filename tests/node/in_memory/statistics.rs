@@ -8,10 +8,11 @@ const SCHEMA: &str = "CREATE TABLE t(a, b); CREATE INDEX by_a ON t(a); CREATE IN
 /// Asks a reader, and the connection of a transaction.
 async fn assert_all_plan_with(shop: &quire_client::Database, index: &str) {
     let explain = "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a = 1 AND b = 1";
+    let on_reader = shop.query(explain, ()).await.unwrap();
     let mut transaction = shop.begin().await.unwrap();
     let in_transaction = transaction.query(explain, ()).await.unwrap();
     transaction.commit().await.unwrap();
-    for plan in [shop.query(explain, ()).await.unwrap(), in_transaction] {
+    for plan in [on_reader, in_transaction] {
         let plan = format!("{:?}", plan.rows);
         assert!(plan.contains(index), "{plan}");
     }
@@ -39,18 +40,42 @@ async fn every_connection_follows_statistics_that_were_edited() {
     shop.execute_batch(SCHEMA).await.unwrap();
     let without_samples = "INSERT INTO t VALUES (1, 1); ANALYZE; DELETE FROM sqlite_stat4";
     shop.execute_batch(without_samples).await.unwrap();
+    // Without a request id, a reload commits nothing.
+    let mut editor = session(trio.member(trio.leader().await));
 
-    for (index, script) in [
-        ("by_a", "EDIT; ANALYZE sqlite_schema"),
-        ("by_b", "EDIT; ANALYZE sqlite_master"),
-        ("by_a", "BEGIN; EDIT; ANALYZE sqlite_schema; COMMIT"),
-        ("by_b", "EDIT; BEGIN; ANALYZE sqlite_schema; COMMIT"),
+    for (index, reload) in [
+        ("by_a", &["ANALYZE sqlite_schema"][..]),
+        ("by_b", &["ANALYZE sqlite_master"]),
+        ("by_a", &["BEGIN", "ANALYZE sqlite_schema", "COMMIT"]),
     ] {
-        let edit =
-            format!("UPDATE sqlite_stat1 SET stat = iif(idx = '{index}', '1000 1', '1000 500')");
-        shop.execute_batch(&script.replace("EDIT", &edit)).await.unwrap();
+        let edit = "UPDATE sqlite_stat1 SET stat = iif(idx = ?, '1000 1', '1000 500')";
+        shop.execute(edit, (index,)).await.unwrap();
+        // The reader has already seen the last version when the reload comes.
+        shop.query("SELECT * FROM t", ()).await.unwrap();
+        for statement in reload {
+            exec(&mut editor, statement).await.unwrap();
+        }
         assert_all_plan_with(&shop, index).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_returns_plans_with_the_statistics_of_the_one_between() {
+    let trio = Trio::start().await;
+    let (client, first) = (trio.client(), trio.leader().await);
+    let shop = client.database("shop");
+    shop.execute_batch(SCHEMA).await.unwrap();
+    shop.execute(&format!("{GROW} INSERT INTO t SELECT i, 1 FROM n"), (20,)).await.unwrap();
+    shop.execute("ANALYZE", ()).await.unwrap();
+    assert_all_plan_with(&shop, "by_a").await;
+
+    client.transfer(Some(first % 3 + 1)).await.unwrap();
+    shop.execute("UPDATE t SET a = b, b = a", ()).await.unwrap();
+    shop.execute("ANALYZE", ()).await.unwrap();
+    client.transfer(Some(first)).await.unwrap();
+
+    assert_eq!(trio.leader().await, first);
+    assert_all_plan_with(&shop, "by_b").await;
 }
 
 #[tokio::test(start_paused = true)]
