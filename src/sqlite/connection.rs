@@ -291,6 +291,7 @@ impl Connection {
         if self.is_autocommit() {
             self.numbering.note_no_transaction();
         }
+        self.follow_statistics()?;
         self.follow_schema(sql)?;
 
         if Verb::of(sql) == Verb::Select {

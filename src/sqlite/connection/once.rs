@@ -351,6 +351,7 @@ impl Connection {
         self.link.begin_statement();
         self.guard.begin();
         self.check_valid()?;
+        self.follow_statistics()?;
         self.run_own_statement(BEGIN, execute)?;
         let done = match self.find(request) {
             Ok(Some(stored)) => Ok(Execution::Before(stored)),

@@ -15,8 +15,7 @@ impl Connection {
     /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
     /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
     pub(super) fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
-        let new_statistics = self.new_statistics();
-        if (self.link.knows_schema() && new_statistics.is_none()) || sql::control(sql).is_some() {
+        if self.link.knows_schema() || sql::control(sql).is_some() {
             return Ok(());
         }
         self.recorder.note_other_writer();
@@ -33,12 +32,8 @@ impl Connection {
             self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
 
-        let has_changed = self.schema_version.swap(version, Ordering::Relaxed) != version;
-        if has_changed || new_statistics.is_some() {
+        if self.schema_version.swap(version, Ordering::Relaxed) != version {
             self.forget_schema()?;
-        }
-        if let Some(analyzed) = new_statistics {
-            self.statistics.note_loaded(analyzed);
         }
 
         // Without a snapshot, the next statement may read a newer version, and must check again.
@@ -56,7 +51,7 @@ impl Connection {
         if is_writing { Ok(()) } else { self.forget_schema() }
     }
 
-    fn forget_schema(&self) -> Result<(), SqlError> {
+    pub(super) fn forget_schema(&self) -> Result<(), SqlError> {
         self.raw.flush_prepared_statement_cache();
         self.statements.borrow_mut().clear();
         self.recorder.forget_tables();

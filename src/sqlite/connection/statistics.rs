@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use quire_base::sql;
+use rusqlite::TransactionState;
 
 use super::super::link::Published;
 use super::super::pragma;
@@ -35,10 +36,6 @@ impl Statistics {
             self.may_change.set(true);
         }
     }
-
-    pub(super) fn note_loaded(&self, analyzed: u64) {
-        self.loaded.set(analyzed);
-    }
 }
 
 impl Connection {
@@ -48,13 +45,19 @@ impl Connection {
         self
     }
 
-    /// Returns the version of an ANALYZE that the next statement sees, but has not loaded.
-    pub(super) fn new_statistics(&self) -> Option<u64> {
+    /// Makes SQLite load newer statistics. Call this before anything that may take a snapshot, such
+    /// as `BEGIN IMMEDIATE`: a transaction that has read or written keeps its statistics.
+    pub(super) fn follow_statistics(&self) -> Result<(), SqlError> {
         let analyzed = self.statistics.analyzed.0.load(Ordering::Relaxed);
-        let is_new = analyzed != self.statistics.loaded.get()
+        if analyzed != self.statistics.loaded.get()
             && !self.link.holds_version()
-            && self.link.newest().version >= analyzed;
-        is_new.then_some(analyzed)
+            && self.raw.transaction_state(None::<&str>)? == TransactionState::None
+            && self.link.newest().version >= analyzed
+        {
+            self.forget_schema()?;
+            self.statistics.loaded.set(analyzed);
+        }
+        Ok(())
     }
 
     /// Tells the other connections about an ANALYZE, once its transaction has ended.

@@ -1,16 +1,19 @@
 //! The planner's statistics work as on one SQLite connection, although connections are pooled.
 
+use quire::member::session::Answer;
+use quire::sqlite::AllRows;
+
 use super::*;
 
 const GROW: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)";
 const SCHEMA: &str = "CREATE TABLE t(a, b); CREATE INDEX by_a ON t(a); CREATE INDEX by_b ON t(b)";
+const EXPLAIN: &str = "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a = 1 AND b = 1";
 
 /// Asks a reader, and the connection of a transaction.
 async fn assert_all_plan_with(shop: &quire_client::Database, index: &str) {
-    let explain = "EXPLAIN QUERY PLAN SELECT * FROM t WHERE a = 1 AND b = 1";
-    let on_reader = shop.query(explain, ()).await.unwrap();
+    let on_reader = shop.query(EXPLAIN, ()).await.unwrap();
     let mut transaction = shop.begin().await.unwrap();
-    let in_transaction = transaction.query(explain, ()).await.unwrap();
+    let in_transaction = transaction.query(EXPLAIN, ()).await.unwrap();
     transaction.commit().await.unwrap();
     for plan in [on_reader, in_transaction] {
         let plan = format!("{:?}", plan.rows);
@@ -76,6 +79,30 @@ async fn a_leader_that_returns_plans_with_the_statistics_of_the_one_between() {
 
     assert_eq!(trio.leader().await, first);
     assert_all_plan_with(&shop, "by_b").await;
+}
+
+/// Such a transaction has its snapshot before its first statement, like a script over HTTP.
+#[tokio::test(start_paused = true)]
+async fn a_connection_that_only_begins_immediately_follows() {
+    let trio = Trio::start().await;
+    let shop = trio.client().database("shop");
+    shop.execute_batch(SCHEMA).await.unwrap();
+    shop.execute(&format!("{GROW} INSERT INTO t SELECT i, 1 FROM n"), (20,)).await.unwrap();
+    shop.execute("ANALYZE", ()).await.unwrap();
+    // With its temporary table, this session keeps one connection, which never runs the ANALYZE.
+    let mut writer = session(trio.member(trio.leader().await));
+    exec(&mut writer, "CREATE TEMP TABLE own(x)").await.unwrap();
+
+    for index in ["by_a", "by_b", "by_a"] {
+        exec(&mut writer, "BEGIN IMMEDIATE").await.unwrap();
+        let answer = writer.query(EXPLAIN, vec![], &Cancel::default(), AllRows::default()).await;
+        let Ok(Answer::Done(_, AllRows(rows))) = answer else { panic!("there is no plan") };
+        let plan = format!("{rows:?}");
+        assert!(plan.contains(index), "{plan}");
+        exec(&mut writer, "COMMIT").await.unwrap();
+
+        shop.execute_batch("UPDATE t SET a = b, b = a; ANALYZE").await.unwrap();
+    }
 }
 
 #[tokio::test(start_paused = true)]
