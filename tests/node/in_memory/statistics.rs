@@ -43,6 +43,8 @@ async fn every_connection_follows_statistics_that_were_edited() {
     shop.execute_batch(SCHEMA).await.unwrap();
     let without_samples = "INSERT INTO t VALUES (1, 1); ANALYZE; DELETE FROM sqlite_stat4";
     shop.execute_batch(without_samples).await.unwrap();
+    // A reader that opened after the edit would load it without any reload.
+    shop.query("SELECT * FROM t", ()).await.unwrap();
     // Without a request id, a reload commits nothing.
     let mut editor = session(trio.member(trio.leader().await));
 
