@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::sqlite::{
+use quire::internal::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace, Value,
     ValueRef, View,
 };

@@ -1,4 +1,4 @@
-//! The `quire` program: calls [`quire::cli`].
+//! The `quire` program.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod static_nss;
@@ -21,5 +21,5 @@ static ALLOCATOR_OPTIONS: &[u8; 24] = b"slab_sizes:4096-5120:40\0";
 fn main() -> ExitCode {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     static_nss::use_built_in_sources();
-    quire::cli::main()
+    quire::internal::main()
 }

@@ -2,24 +2,20 @@
 
     record.py BUILD SOURCE FOLDER
 
-BUILD has the release's `quire`, `libdqlite.so` and `examples/replica`, built from SOURCE. FOLDER is
-cluster-tests/data/releases/VERSION. Never change a release's files later. To record one:
+BUILD has the release's `quire`, `libdqlite.so`, `examples/replica` and `examples/balances`, built
+from SOURCE. FOLDER is cluster-tests/data/releases/VERSION. First add the release's new features to
+the calls below. The script stores:
 
-1. Add its new features to the calls below, and run this script. It stores:
-   - commands, flags, settings, routes, metrics and JSON keys;
-   - the directories of three killed members, with backups, archives and replicas;
-   - the library's symbols, and the directories of three killed programs that use the library;
-   - the APIs of Rust, Python and Go, and the examples in these languages. It leaves out the lines
-     of api.rs and the examples that an earlier record has.
-2. List api.rs and the Rust examples in crates/quire/examples/releases.rs.
-3. Remove the checks that the release itself fails, such as `Send` of a type that is not. Repeat the
-   last command until it removes no line.
+- the directories of three killed members, with backups, archives and replicas, and their answers;
+- the directories of three killed programs that use the library;
+- in `manual`: the code blocks of each page, the examples, and the lists of commands, flags,
+  settings, routes, metrics and C symbols. Delete that folder of the release before.
 
-    to=cluster-tests/data/releases/VERSION python=target/tools/python/bin/python
+Never change the stored data later.
+
     cargo build --release -p quire-db -p quire-dqlite --lib --bins --example replica
-    $python cluster-tests/releases/record.py target/release . $to
-    cargo build -p quire --example releases --message-format json |
-        $python cluster-tests/releases/rust_api.py --prune $to/api.rs
+    cargo build --release -p quire-events --example balances
+    target/tools/python/bin/python cluster-tests/releases/record.py target/release . FOLDER
 """
 
 from __future__ import annotations
@@ -96,6 +92,20 @@ TENANTS = [
     run("user add tenants --role t_*=write --password-file password"),
     run(f"archive on t_* {HISTORY} --keep 36400d"),
 ]
+VECTORS = (
+    "CREATE TABLE movie(title, embedding F32_BLOB(2)); "
+    "CREATE INDEX near ON movie(libsql_vector_idx(embedding, 'metric=l2')); "
+    "INSERT INTO movie VALUES('Heat', vector('[3, 1]')), ('Up', vector('[0, 9]'))"
+)
+NEAREST = "SELECT title FROM vector_top_k('near', '[3, 2]', 1) JOIN movie ON movie.rowid = id"
+# The cluster keeps the role of `former` for a restore of its dropped database.
+DROPPED = [
+    run("sql gone", "CREATE TABLE t AS SELECT 'kept' AS word"),
+    run(f"archive on gone {HISTORY} --keep 36500d --every 7s"),
+    run("user add former --role gone=read --password-file password"),
+    http("POST /db/gone/archive"),
+    http("DELETE /db/gone"),
+]
 # The log `returns` is dropped, and a restore takes the second event of `sales` back.
 EVENTS = [
     http("PUT /db/till"),
@@ -114,7 +124,7 @@ MISSED = run("sql depot", "DELETE FROM stock WHERE id = 40")
 # Then the archive of `depot` has plain and encrypted files, and that of `vault` no plain one.
 ENCRYPTED = [
     run("sql vault", "CREATE TABLE secret(word); INSERT INTO secret VALUES('in the backup')"),
-    run(f"archive on vault {HISTORY} --keep 36500d"),
+    run(f"archive on vault {HISTORY} --keep 36500d --every 3s"),
     run("sql vault", "INSERT INTO secret VALUES('in a segment')"),
     run("sql depot", "UPDATE stock SET n = n + 10000 WHERE id = 30"),
     *(http(f"POST /db/{name}/archive") for name in ("vault", "depot")),
@@ -138,6 +148,7 @@ STOPPED = [
 ]
 READER = "Authorization: Basic cmVhZGVyOm9ubHkgZm9yIHRoaXMgdGVzdA=="
 TENANT = "Authorization: Basic dGVuYW50czpvbmx5IGZvciB0aGlzIHRlc3Q="
+FORMER = "Authorization: Basic Zm9ybWVyOm9ubHkgZm9yIHRoaXMgdGVzdA=="
 CHECKED = {"sql": "INSERT INTO entry VALUES(?)", "args": [5], "expect_changes": 1}
 DRY_RUN = json.dumps({"statements": [CHECKED], "each": True, "dry_run": True})
 RUNNING = [
@@ -223,6 +234,13 @@ RUNNING = [
     run("import parts parts.csv --table part --commit-every 2 --resume 2"),
     run("sql parts --mode csv", "SELECT n FROM part", exact=True),
     run("statements shop --json"),
+    run("sql films --mode csv", NEAREST, exact=True),
+    run("restore gone history --as-of latest --with-tokens --identity key"),
+    http("POST /db/gone/query", "SELECT word FROM t", FORMER) | {"contains": "kept"},
+    http("GET /archives") | {"contains": '"every_seconds":3'},
+    run("database settings depot --mode jsonl"),
+    run("projections list bank --mode jsonl") | {"contains": "balances"},
+    run("health --rollout --timeout 30"),
     *(http(f"GET /db/depot/{path}") for path in ("commits", "version", "statements")),
     http("GET /members"),
     http("POST /db/shop", '{"statements": [{"q": "SELECT ?", "params": [2]}]}'),
@@ -370,6 +388,7 @@ def metrics() -> Iterator[str]:
 
 
 def write(name: str, lines: list[str]) -> None:
+    (FOLDER / name).parent.mkdir(parents=True, exist_ok=True)
     (FOLDER / name).write_text("".join(f"{line}\n" for line in lines))
 
 
@@ -379,6 +398,11 @@ def sync_replicas() -> None:
     for kind in ("libsql", "turso"):
         replica = [kind, f"replicas/{kind}.db", "1.sock", "depot", "none", STOCK]
         output_of(sys.executable, HERE / "replica.py", *replica)
+
+
+def project_balances() -> None:
+    env = {"EVENTS_URL": f"quire://{SERVERS}/bank"}
+    subprocess.run([BUILD / "examples/balances"], env=env, stdout=subprocess.DEVNULL, check=True)
 
 
 def lose_an_event() -> None:
@@ -413,6 +437,7 @@ def store_cluster() -> None:
     Path("schema").mkdir()
     Path("schema/0001_note.sql").write_text("CREATE TABLE note(id INTEGER PRIMARY KEY);\n")
     Path("schema/0002_text.sql").write_text("ALTER TABLE note ADD COLUMN text TEXT;\n")
+    Path("schema/compatible").write_text("0002_text.sql\n")
     Path("password").write_text("only for this test")
     Path("member.toml").write_text(
         f"cluster = {json.dumps(SERVERS.split(','))}\nschema.dir = 'schema'\n"
@@ -428,6 +453,8 @@ def store_cluster() -> None:
         must(TENANTS)
         for node in (1, 2, 3):
             must([FORWARDED], node)
+        must([run("sql films", VECTORS), *DROPPED])
+        project_balances()
         lose_an_event()
         leave_an_import_unfinished()
 
@@ -455,7 +482,8 @@ def free_ports(count: int) -> list[str]:
 def store_library() -> None:
     """Stores the library's symbols, and the directories of three killed hosts."""
     shutil.copy(BUILD / "libdqlite.so", "libdqlite.so.0")
-    write("symbols.txt", output_of("nm", "-Dj", "--defined-only", "libdqlite.so.0").splitlines())
+    symbols = output_of("nm", "-Dj", "--defined-only", "libdqlite.so.0")
+    write("manual/symbols.txt", symbols.splitlines())
     include = SOURCE / "crates/dqlite/include"
     output_of("cc", HERE / "host.c", "-I", include, "./libdqlite.so.0", "-o", "host")
     ports = free_ports(3)
@@ -486,43 +514,22 @@ def store_library() -> None:
     pack("library.tar.gz", "host1", "host2", "host3")
 
 
-def earlier(name: str) -> list[Path]:
-    """Returns the file `name` of each earlier release that has it."""
-    return sorted(set(FOLDER.parent.glob(f"*/{name}")) - {FOLDER / name})
+def store_manual() -> None:
+    """Stores the headings and code blocks of each page that has examples, and the programs."""
+    kept = re.compile(r"^ *```.*?^ *```$|^#+ [^\n]*", re.MULTILINE | re.DOTALL)
+    pages = [SOURCE / "README.md", *SOURCE.glob("docs/*.md"), *SOURCE.glob("clients/*/README.md")]
+    for page in pages:
+        parts = kept.findall(page.read_text())
+        if page.name != "format.md" and any("```" in part for part in parts):
+            write(f"manual/{page.relative_to(SOURCE)}", ["\n\n".join(parts)])
 
-
-def store_if_changed(source: Path, name: str) -> None:
-    if all(file.read_bytes() != source.read_bytes() for file in earlier(name)):
-        (FOLDER / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(source, FOLDER / name)
-
-
-def store_examples() -> None:
-    for example in [*SOURCE.glob("examples/*.rs"), SOURCE / "clients/python/example.py"]:
-        store_if_changed(example, f"examples/{example.name}")
-    store_if_changed(SOURCE / "clients/go/example_test.go", "go/example_test.go")
-
-    events = SOURCE / "crates/events/examples"
-    for example in events.glob("*.rs"):
-        store_if_changed(example, f"examples/events/{example.name}")
-    # These examples compile only beside their shared module.
-    if (FOLDER / "examples/events").exists():
-        shutil.copytree(events / "common", FOLDER / "examples/events/common")
-
-
-def store_programs() -> None:
-    """Stores a program or a list for the API of each language."""
-    rust = output_of(sys.executable, HERE / "rust_api.py", SOURCE, *earlier("api.rs"))
-    write("api.rs", rust.splitlines())
-
-    python = output_of(sys.executable, "-B", HERE / "python_api.py", SOURCE / "clients/python")
-    write("python.txt", python.splitlines())
-
-    (FOLDER / "go").mkdir()
-    go = output_of("go", "run", HERE / "go_api/main.go", SOURCE / "clients/go")
-    write("go/api_test.go", go.splitlines())
+    for folder in ("examples", "crates/events/examples"):
+        shutil.copytree(SOURCE / folder, FOLDER / "manual" / folder)
+    for program in ("clients/python/example.py", "clients/go/example_test.go"):
+        shutil.copy(SOURCE / program, FOLDER / "manual" / program)
     module = ["module release", "", "go 1.19", "", "require quire.invalid/quire v0.0.0", ""]
-    write("go/go.mod", [*module, "replace quire.invalid/quire => ../../../../../clients/go"])
+    driver = "replace quire.invalid/quire => ../../../../../../../clients/go"
+    write("manual/clients/go/go.mod", [*module, driver])
 
 
 def record_answers() -> None:
@@ -531,18 +538,17 @@ def record_answers() -> None:
     with members():
         record([*RUNNING, ask_where_to_resume()], "running.jsonl")
         paths = json.loads(perform(http("GET /openapi.json"))[1])["paths"]
-        write(
-            "routes.txt", [f"{it} {to}" for to in paths for it in paths[to] if it != "parameters"]
-        )
-        write("metrics.txt", list(metrics()))
+        routes = [f"{it} {to}" for to in paths for it in paths[to] if it != "parameters"]
+        write("manual/routes.txt", routes)
+        write("manual/metrics.txt", list(metrics()))
 
 
 def main() -> None:
     FOLDER.mkdir()
-    write("commands.txt", list(commands()))
-    write("settings.toml", quire("config", "print").stdout.splitlines())
+    write("manual/commands.txt", list(commands()))
+    write("manual/settings.toml", quire("config", "print").stdout.splitlines())
     # The answers come from unpacked directories, as in the tests.
-    for step in (store_cluster, record_answers, store_library, store_programs, store_examples):
+    for step in (store_cluster, record_answers, store_library, store_manual):
         with tempfile.TemporaryDirectory() as scratch, chdir(scratch):
             step()
 

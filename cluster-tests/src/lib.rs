@@ -762,7 +762,7 @@ pub async fn wait_for<T>(
 }
 
 pub async fn leader_known_to(address: &str) -> Option<String> {
-    let answer = quire::cli::ask::leader(address, Duration::from_secs(2)).await;
+    let answer = quire_cli::ask::leader(address, Duration::from_secs(2)).await;
     Some(answer.ok()??.address)
 }
 
@@ -832,8 +832,7 @@ fn find_program() -> Result<PathBuf> {
     }
     let built = cargo
         .args(["build", "--quiet", "--workspace", "--all-features", "--bin", "quire"])
-        // The package `quire` has the same program, and would write to the same file.
-        .args(["--exclude", "quire", "--profile", profile])
+        .args(["--profile", profile])
         .arg("--target-dir")
         .arg(target)
         .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
@@ -849,3 +848,16 @@ fn find_program() -> Result<PathBuf> {
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/rust.md")]
 struct RustDocument;
+
+/// Compiles the Rust code that the last release's manual shows.
+#[cfg(doctest)]
+mod last_release {
+    #[doc = include_str!("../data/releases/0.17/manual/docs/clients.md")]
+    struct Clients;
+    #[doc = include_str!("../data/releases/0.17/manual/docs/events.md")]
+    struct Events;
+    #[doc = include_str!("../data/releases/0.17/manual/docs/projections.md")]
+    struct Projections;
+    #[doc = include_str!("../data/releases/0.17/manual/docs/rust.md")]
+    struct Rust;
+}

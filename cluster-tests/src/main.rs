@@ -43,6 +43,13 @@ enum Command {
         #[command(flatten)]
         seed: Seed,
     },
+    /// Plays one part of the cases that put a fault at every moment of a client's work.
+    Moments {
+        #[command(flatten)]
+        part: sim::moments::Part,
+        #[command(flatten)]
+        watch: Watch,
+    },
     /// Runs one drill of docs/troubleshooting.md.
     Drill {
         name: String,
@@ -87,6 +94,12 @@ enum Command {
 struct Seed {
     #[arg(long)]
     seed: u64,
+    #[command(flatten)]
+    watch: Watch,
+}
+
+#[derive(Args)]
+struct Watch {
     /// Prints the trace.
     #[arg(long)]
     print: bool,
@@ -103,6 +116,7 @@ fn main() -> ExitCode {
         Command::Sim { seed, seconds } => simulate(&seed, seconds),
         Command::Deployments(seed) => deploy(&seed),
         Command::Failover { case, seed } => fail_over(case, &seed),
+        Command::Moments { part, watch } => try_moments(part, &watch),
         Command::Drill { name, small } => {
             drill(&name, if small { Size::Small } else { Size::Full })
         }
@@ -133,9 +147,9 @@ fn plant(bug: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-fn prepare(seed: &Seed) -> Result<()> {
-    plant(seed.bug.as_deref())?;
-    if let Some(filter) = &seed.log {
+fn prepare(watch: &Watch) -> Result<()> {
+    plant(watch.bug.as_deref())?;
+    if let Some(filter) = &watch.log {
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
         log.without_time().init();
     }
@@ -143,23 +157,32 @@ fn prepare(seed: &Seed) -> Result<()> {
 }
 
 fn deploy(seed: &Seed) -> Result<()> {
-    prepare(seed)?;
-    let report = sim::deployments::run(seed.seed, seed.print)?;
+    prepare(&seed.watch)?;
+    let report = sim::deployments::run(seed.seed, seed.watch.print)?;
     println!("{}", serde_json::to_string(&report)?);
     Ok(())
 }
 
 fn fail_over(case: sim::failover::Case, seed: &Seed) -> Result<()> {
-    prepare(seed)?;
-    println!("{}", sim::failover::run(case, seed.seed, seed.print).map_err(anyhow::Error::msg)?);
+    prepare(&seed.watch)?;
+    println!(
+        "{}",
+        sim::failover::run(case, seed.seed, seed.watch.print).map_err(anyhow::Error::msg)?
+    );
+    Ok(())
+}
+
+fn try_moments(part: sim::moments::Part, watch: &Watch) -> Result<()> {
+    prepare(watch)?;
+    println!("{}", sim::moments::run(part, watch.print).map_err(anyhow::Error::msg)?);
     Ok(())
 }
 
 fn simulate(seed: &Seed, seconds: u64) -> Result<()> {
-    prepare(seed)?;
-    let Seed { seed, print, .. } = *seed;
+    prepare(&seed.watch)?;
+    let options = sim::Options { seed: seed.seed, seconds, print: seed.watch.print };
     let begun = Instant::now();
-    let report = sim::run(&sim::Options { seed, seconds, print }).map_err(anyhow::Error::msg)?;
+    let report = sim::run(&options).map_err(anyhow::Error::msg)?;
     println!("{}", serde_json::to_string(&report)?);
     eprintln!("{:?}", begun.elapsed());
     Ok(())

@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use quire_client::wire::{
     End, Frame, FrameDecoder, Handshake, Params, Request, Response, RowsDecoder, Step, Value,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
@@ -19,8 +19,8 @@ use crate::PATIENCE;
 /// Size limit of a frame from the server.
 const FRAME_BYTES_MAX: usize = 256 << 20;
 
-pub struct Raw {
-    stream: TcpStream,
+pub struct Raw<S = TcpStream> {
+    stream: S,
     decoder: FrameDecoder,
 }
 
@@ -70,16 +70,12 @@ impl Raw {
         socket.bind((source, 0).into())?;
         let stream = timeout(PATIENCE, socket.connect(address.parse()?)).await??;
         stream.set_nodelay(true)?;
-        let mut raw = Raw { stream, decoder: FrameDecoder::new(FRAME_BYTES_MAX) };
-        raw.send_bytes(&Handshake::Current.bytes()).await?;
-        Ok(raw)
+        Raw::greet(stream).await
     }
 
     /// Connects and sends the handshake that selects the current client protocol.
     pub async fn connect(address: &str) -> Result<Raw> {
-        let mut raw = Raw::dial(address).await?;
-        raw.send_bytes(&Handshake::Current.bytes()).await?;
-        Ok(raw)
+        Raw::greet(Raw::dial(address).await?.stream).await
     }
 
     /// Connects and opens a database.
@@ -89,6 +85,21 @@ impl Raw {
             Said::Message(Response::Db { .. }) => Ok(raw),
             other => bail!("{address} did not open {database}: {other:?}"),
         }
+    }
+
+    /// Closes the connection when an answer has arrived, without reading it.
+    pub async fn close_when_readable(self) -> Result<()> {
+        timeout(PATIENCE, self.stream.peek(&mut [0])).await??;
+        Ok(())
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Raw<S> {
+    /// Sends the handshake that selects the current client protocol.
+    pub async fn greet(stream: S) -> Result<Raw<S>> {
+        let mut raw = Raw { stream, decoder: FrameDecoder::new(FRAME_BYTES_MAX) };
+        raw.send_bytes(&Handshake::Current.bytes()).await?;
+        Ok(raw)
     }
 
     pub async fn send_bytes(&mut self, bytes: &[u8]) -> Result<()> {
@@ -179,12 +190,6 @@ impl Raw {
     /// false if it closed the connection normally.
     pub async fn is_reset(&mut self) -> Result<bool> {
         Ok(timeout(PATIENCE, self.stream.read_to_end(&mut Vec::new())).await?.is_err())
-    }
-
-    /// Closes the connection when an answer has arrived, without reading it.
-    pub async fn close_when_readable(self) -> Result<()> {
-        timeout(PATIENCE, self.stream.peek(&mut [0])).await??;
-        Ok(())
     }
 
     /// Closes the sending direction only.

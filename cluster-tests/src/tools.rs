@@ -68,11 +68,18 @@ pub fn libsql() -> Result<PathBuf> {
 }
 
 /// The newest release. `.ci/tools` names its commit.
-pub const LAST_RELEASE: &str = "0.16";
+pub const LAST_RELEASE: &str = "0.17";
 
 /// Returns the `quire` program of [`LAST_RELEASE`].
 pub fn last_release() -> Result<PathBuf> {
     installed("QUIRE_TEST_LAST_RELEASE", &format!("quire-{LAST_RELEASE}/quire"))
+}
+
+/// Returns the folder `clients` of [`LAST_RELEASE`].
+pub fn last_releases_clients() -> Result<PathBuf> {
+    let clients = Path::new(ROOT).join(format!("target/tools/quire-{LAST_RELEASE}/clients"));
+    ensure!(clients.is_dir(), "{clients:?} is missing: run `.ci/tools full`");
+    Ok(clients)
 }
 
 /// Returns the `quire` program of 0.15, for tests that are started by hand. No tier builds it.

@@ -1,7 +1,7 @@
 //! Checks the reading of the header `quire-attempt`, which holds a position and a request id.
 //! Nothing panics, and a value that is written again keeps its meaning.
 
-use quire::server::rewrite_attempt;
+use quire::internal::rewrite_attempt;
 
 use super::input::check_near;
 

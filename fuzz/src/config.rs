@@ -6,9 +6,9 @@
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use quire::internal::node::Offline;
+use quire::internal::tls::Secret;
 use quire::node::config::{Config, Override};
-use quire::node::offline::Offline;
-use quire::tls::Secret;
 use quire_client::{ServerStore, YamlStore};
 use quire_disk::Disk;
 use quire_fake_disk::FakeDisk;

@@ -5,10 +5,10 @@
 //! The bytes are read as a stream of frames, and as the body of every kind of frame.
 
 use bytes::Bytes;
-use quire::raft::command::{self, Decoded};
-use quire::raft::frames::{Admission, Frame, HEADER_BYTES, Header, Hello, kind};
-use quire::raft::membership::{Members, decode_membership, encode_membership};
-use quire::raft::messages as say;
+use quire::internal::raft::command::{self, Decoded};
+use quire::internal::raft::frames::{Admission, Frame, HEADER_BYTES, Header, Hello, kind};
+use quire::internal::raft::membership::{Members, decode_membership, encode_membership};
+use quire::internal::raft::messages as say;
 use quire_base::limits;
 use quire_store::pages::DatabaseDescription;
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quire::sqlite::{
+use quire::internal::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
     TimeLimit, ValueRef, View,
 };

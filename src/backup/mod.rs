@@ -11,10 +11,3 @@
 pub(crate) mod history;
 pub(crate) mod job;
 pub(crate) mod schedule;
-
-pub use quire_backup::{BackupReader, Header, MAGIC, Place, write};
-
-/// A directory of backups, with one directory for each database.
-pub mod archive {
-    pub use quire_backup::listing::{Backup, add, backups, databases};
-}

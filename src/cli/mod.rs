@@ -29,7 +29,6 @@ use clap_complete::Shell;
 use crate::access::Accounts;
 use crate::node::NodeError;
 use crate::sqlite::functions;
-pub use quire_cli::ask;
 use quire_cli::cluster::members::ClusterCommand;
 use quire_cli::output::{escape, watched};
 use quire_cli::process::{CommandError, note};

@@ -45,10 +45,11 @@ mod shared;
 mod system;
 
 pub use databases::import::ImportTarget;
-pub use facade::{Member, MemberParts};
+pub use facade::Member;
+pub(crate) use facade::MemberParts;
 pub use failure::Failure;
-pub use leader::Leadership;
-pub use options::{MemberOptions, RoleOptions};
+pub(crate) use leader::Leadership;
+pub(crate) use options::{MemberOptions, RoleOptions};
 pub(crate) use releases::Release;
 pub use session::Session;
 

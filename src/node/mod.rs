@@ -15,12 +15,12 @@ mod calls;
 mod checkpoints;
 mod error;
 mod gate;
-pub mod hosted;
+pub(crate) mod hosted;
 mod in_process;
 mod memory_limit;
-mod recovery;
-pub mod security;
-mod startup;
+pub(crate) mod recovery;
+pub(crate) mod security;
+pub(crate) mod startup;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -71,18 +71,14 @@ use startup::checks::{
     check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
 };
 use startup::founding::Founding;
+use startup::identity::StoredIdentity;
 use startup::registration::Registration;
 use startup::unsure::Verification;
 use startup::{founding, log_repair, registration, unsure};
 
 pub use error::NodeError;
-pub use quire_config::local::on_this_machine;
 pub use quire_config::{Config, ConfigError};
-pub use quire_schema::{EXTENSIONS, MODULE, read_extensions};
-pub use recovery::{offline, salvage};
-// Public only for tests that edit `node.toml`.
-#[doc(hidden)]
-pub use startup::identity::StoredIdentity;
+pub(crate) use recovery::{offline, salvage};
 
 /// Settings of a node. Values come from a TOML file, then from the environment, then from flags.
 pub mod config {
@@ -92,8 +88,8 @@ pub mod config {
 /// Time limit in [`Node::stop`] for making another member a voter in place of this node.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
-/// Network, disk, clock, randomness and executor that a node uses. Tests and applications may pass
-/// their own.
+/// Network, disk, clock, randomness and executor that a node uses. Tests pass their own.
+#[doc(hidden)]
 pub struct Surroundings {
     pub listener: Listener,
     pub dialer: Arc<dyn Dial>,
@@ -177,6 +173,7 @@ impl Node {
     /// Starts a node with the caller's surroundings: on its own threads, or on the caller's runtime
     /// if the executor is [`Executor::Inline`]. The caller must check the configuration with
     /// [`Config::validate`]. The caller's dialer resolves host names.
+    #[doc(hidden)]
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
         Node::start_in(config, on, None).await
     }
@@ -512,7 +509,7 @@ impl Node {
         self.in_process.client(&self.member, options)
     }
 
-    /// Returns the member, for an application that embeds the node.
+    #[doc(hidden)]
     pub fn member(&self) -> &Arc<Member> {
         &self.member
     }
@@ -528,8 +525,7 @@ impl Node {
     }
 
     /// Stops the node: hands over leadership and role, answers clients, closes connections, and
-    /// ends consensus. Then port and threads are free. The directory is free once no caller holds
-    /// the member ([`Node::member`]).
+    /// ends consensus. Then port, threads and directory are free.
     pub async fn stop(self) {
         self.member.note_stopping();
         self.hand_over().await;

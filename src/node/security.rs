@@ -18,15 +18,15 @@ use crate::raft::names::{NamedDial, Names};
 use crate::tls::join::{self, JoinReply, JoinRequest};
 use crate::tls::{Files, Secret, Tls, random_text};
 use quire_base::{address, limits};
+pub(crate) use quire_config::local::CONTROL_SOCKET;
 use quire_config::local::short_path;
-pub use quire_config::local::{CONTROL_SOCKET, connect_control};
 use quire_disk::Disk;
 
 use super::error::{NodeError, failed};
 use quire_config::{Config, PeerTls};
 
 /// File in the data directory with a secret that the node drew or was sent.
-pub const SECRET_FILE: &str = "secret";
+pub(crate) const SECRET_FILE: &str = "secret";
 
 /// Interval at which the node looks for changed certificate files.
 const RELOAD_EVERY: Duration = Duration::from_secs(5);

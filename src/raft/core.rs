@@ -41,7 +41,7 @@ const RECOVERY_WAIT: Duration = Duration::from_secs(5);
 /// For a transfer of leadership, the leader prefers voters that answered within this time.
 const SUCCESSOR_SILENCE_MAX: Duration = Duration::from_secs(1);
 
-pub type Raft = RaftOf<Machine>;
+pub(crate) type Raft = RaftOf<Machine>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteFailure {

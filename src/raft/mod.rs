@@ -40,14 +40,16 @@ mod transport;
 pub(crate) mod trust;
 pub(crate) mod types;
 
-pub use self::changes::{ChangeFailure, ChangeTurn};
-pub use self::core::{Core, CoreView, Raft, WriteFailure};
+pub(crate) use self::changes::ChangeFailure;
+pub use self::changes::ChangeTurn;
+pub use self::core::WriteFailure;
+pub(crate) use self::core::{Core, CoreView, Raft};
 pub use codec::{command, frames, membership, messages};
 pub(crate) use snapshot::{holds, view};
 pub use transport::connection;
-#[doc(hidden)]
 pub use transport::names;
 pub(crate) use transport::{calls, network, peers, terms};
-pub use types::{Command, Outcome};
+pub(crate) use types::Command;
+pub use types::Outcome;
 #[cfg(test)]
 mod tests;

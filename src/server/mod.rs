@@ -15,13 +15,11 @@ mod hrana;
 mod http;
 mod net;
 
-pub use admin::schema::SchemaReporter;
-pub use client::records::SessionRecords;
-pub use context::ConnectionContext;
-#[doc(hidden)]
+pub(crate) use admin::schema::SchemaReporter;
+pub(crate) use client::records::SessionRecords;
+pub(crate) use context::ConnectionContext;
 pub use http::relay::attempt::rewrite_attempt;
-pub use net::closings::Closings;
 pub(crate) use net::listen::Callers;
-pub use net::listen::{Listener, Listeners, serve};
-pub use net::sockets::Sockets;
-pub use quire_config::local::TUNNEL;
+pub use net::listen::Listener;
+pub(crate) use net::listen::{Listeners, serve};
+pub(crate) use net::sockets::Sockets;

@@ -69,14 +69,16 @@ use error::{rewound, timed_out, with_cause};
 use rows::{RefusalNotingSink, step_all, tell_columns};
 
 pub use batch::BatchStatement;
-pub use changes::CHANGES_TABLES;
+pub(crate) use changes::CHANGES_TABLES;
 pub(crate) use concurrent::replay::{OtherWriters, Replayed};
 pub use error::SqlError;
 pub use imported::AllRows;
 pub(crate) use once::ID_TABLES;
-pub use once::{Request, RequestClock, Retention};
+pub(crate) use once::RequestClock;
+pub use once::{Request, Retention};
 pub use ran::{Counters, Ran, Surplus};
-pub use rows::{Column, Columns, Delivery, RowSink};
+pub(crate) use rows::Column;
+pub use rows::{Columns, Delivery, RowSink};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Described {

@@ -23,7 +23,7 @@ use super::pragma;
 use super::verdict::Verdict;
 use quire_base::Permission;
 use quire_base::sql::RESERVED_PREFIX;
-pub use quire_base::sql::is_reserved;
+pub(crate) use quire_base::sql::is_reserved;
 use quire_base::sql::lexer::is_any;
 use quire_base::sql::{self, Verb};
 

@@ -15,7 +15,7 @@ pub(crate) const CONCURRENT_TABLE: (&str, &str) = ("_quire_concurrent", "(unused
 const MARK: &str = "/* quire */";
 
 mod concurrent;
-pub mod connection;
+pub(crate) mod connection;
 pub(crate) mod functions;
 mod guard;
 mod heap;
@@ -35,16 +35,18 @@ mod vfs;
 
 pub(crate) use concurrent::rowids::{Counting, Rowids};
 pub use connection::{
-    AllRows, BatchStatement, CHANGES_TABLES, Columns, Connection, ConnectionOptions, Delivery, Ran,
-    Request, RequestClock, Retention, RowSink, SqlError, Surplus,
+    AllRows, BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request,
+    Retention, RowSink, SqlError, Surplus,
 };
-pub use guard::is_reserved;
+pub(crate) use connection::{CHANGES_TABLES, RequestClock};
 pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
-pub use link::{Published, Seen, View};
+pub use link::View;
+pub(crate) use link::{Published, Seen};
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
 pub use stop::{Cancel, TimeLimit};
 pub use stored::Stored;
 pub use temp::TempSpace;
-pub use vfs::{give_back_memory, set_thread_clock};
+pub(crate) use vfs::give_back_memory;
+pub use vfs::set_thread_clock;

@@ -71,7 +71,7 @@ pub(crate) fn ensure_registered() -> bool {
 
 /// Returns freed memory to the operating system. Without this call, glibc's allocator keeps the
 /// memory that large transactions or a large overlay have used. The call takes some milliseconds.
-pub fn give_back_memory() {
+pub(crate) fn give_back_memory() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     // SAFETY: the call takes no pointer, works on any thread, and leaves allocated memory alone.
     unsafe {

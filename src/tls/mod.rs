@@ -42,7 +42,8 @@ use quire_client::{Dial, Stream};
 
 pub use configs::Files;
 use configs::{ALPN_JOIN, ALPN_PEER, Configs, Contents};
-pub use secret::{Issued, Secret, random_text};
+pub(crate) use secret::random_text;
+pub use secret::{Issued, Secret};
 
 /// Age at which a node issues a new certificate to itself.
 const RENEW_AFTER: Duration = Duration::from_secs(10 * 24 * 3600);

@@ -62,7 +62,7 @@ pub struct Issued {
 }
 
 /// Returns `bytes` random bytes of the system, as hexadecimal digits.
-pub fn random_text(bytes: usize) -> String {
+pub(crate) fn random_text(bytes: usize) -> String {
     let mut random = vec![0; bytes];
     rand::Rng::fill_bytes(&mut rand::rng(), &mut random);
     hexadecimal(&random)

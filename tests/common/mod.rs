@@ -6,7 +6,7 @@ pub mod hook;
 
 use std::sync::Arc;
 
-use quire::sqlite::{
+use quire::internal::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, Ran, RowSink, SqlError, Surplus, TempSpace,
     Value, ValueRef, View,
 };

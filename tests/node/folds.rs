@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use crate::common;
 use crate::common::hook::Event;
 use crate::common::{Member, Reader, Replicas, apply, numbers, one, query, run};
-use quire::sqlite::{Connection, View};
+use quire::internal::sqlite::{Connection, View};
 use quire_disk::{Disk, Room};
 use quire_fake_disk::{FakeDisk, Fault};
 use quire_store::pages::{ApplyOutcome, PagesError};

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{Replicas, apply, fails, numbers, one, query, run};
-use quire::sqlite::View;
+use quire::internal::sqlite::View;
 use quire_base::{DatabaseName, DeltaId};
 use quire_disk::RealDisk;
 use quire_store::log::LogId;

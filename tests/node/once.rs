@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::common::{Collected, Replicas, apply, fails, one, query, run};
-use quire::member::Failure;
-use quire::sqlite::{
+use quire::internal::member::Failure;
+use quire::internal::sqlite::{
     BatchStatement, Cancel, Connection, Ran, Request, Retention, SqlError, Stored, Surplus, Value,
     View,
 };
@@ -520,12 +520,12 @@ fn the_nodes_bookkeeping_is_not_counted() {
     let counters = "SELECT last_insert_rowid() || ' ' || changes() || ' ' || total_changes()";
     run(&writer, "INSERT INTO t VALUES(40, 1)");
     let before =
-        quire::sqlite::connection::Counters { last_insert_rowid: 40, changes: 1, total_changes: 1 };
+        quire::internal::sqlite::Counters { last_insert_rowid: 40, changes: 1, total_changes: 1 };
     let ran = once(&writer, &first(1), "INSERT INTO t VALUES(50, 2), (51, 3)").unwrap();
     assert_eq!((ran.last_insert_rowid, ran.changes, ran.total_changes), (51, 2, 2));
     let (last_insert_rowid, changes) = (ran.last_insert_rowid, ran.changes);
     let total_changes = before.total_changes + ran.total_changes;
-    let counted = quire::sqlite::connection::Counters { last_insert_rowid, changes, total_changes };
+    let counted = quire::internal::sqlite::Counters { last_insert_rowid, changes, total_changes };
     writer.seed(&counted);
     assert_eq!(one(&writer, counters), "51 2 3");
     run(&writer, "UPDATE t SET b = b + 100 WHERE a = 50");

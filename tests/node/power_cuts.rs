@@ -12,9 +12,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use quire::internal::Listener;
+use quire::internal::raft::connection::NodeDial;
 use quire::node::{Config, Node, Surroundings};
-use quire::raft::connection::NodeDial;
-use quire::server::Listener;
 use quire_base::Env;
 use quire_client::wire::Value;
 use quire_client::{Client, Dial, Options, PlainDial, Stream};

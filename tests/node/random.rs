@@ -7,7 +7,7 @@ mod differential;
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::common::{Member, Reader, Replicas, apply, query, run, try_run};
-use quire::sqlite::Connection;
+use quire::internal::sqlite::Connection;
 use quire_fake_disk::Cut;
 use quire_store::pages::{ApplyOutcome, Outgoing};
 

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use crate::common::{Member, Replicas, fails, one, query, run, try_run};
-use quire::sqlite::connection::Described;
-use quire::sqlite::{Connection, View};
+use quire::internal::sqlite::Described;
+use quire::internal::sqlite::{Connection, View};
 use quire_disk::Disk;
 use rusqlite::ffi;
 

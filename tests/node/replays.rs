@@ -8,9 +8,9 @@ mod skipped;
 
 use std::time::Duration;
 
-use quire::member::session::Answer;
-use quire::member::{Failure, Session};
-use quire::sqlite::{Cancel, Columns, RowSink, SqlError, Value, ValueRef};
+use quire::internal::member::Answer;
+use quire::internal::member::{Failure, Session};
+use quire::internal::sqlite::{Cancel, Columns, RowSink, SqlError, Value, ValueRef};
 use quire_base::Permission;
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi::SQLITE_BUSY_SNAPSHOT;

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::common;
 use crate::common::{Member, Replicas, apply, fails, one, query, run};
 use futures::FutureExt;
-use quire::sqlite::{Connection, View};
+use quire::internal::sqlite::{Connection, View};
 use quire_base::DeltaId;
 use quire_base::codec::Reader;
 use quire_fake_disk::FakeDisk;

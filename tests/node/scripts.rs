@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 
 use goldenscript::{Command, Context, Runner};
-use quire::sqlite::Connection;
+use quire::internal::sqlite::Connection;
 
 use crate::common::{Replicas, try_run};
 

@@ -2,7 +2,7 @@
 //! Tests that need only SQL are golden scripts: see `scripts.rs`.
 
 use crate::common::{Replicas, fails, numbers, one, query, run, try_run};
-use quire::sqlite::Value;
+use quire::internal::sqlite::Value;
 use quire_store::pages::Freeze;
 use rusqlite::ffi;
 
@@ -183,7 +183,7 @@ fn page_sizes_of_512_and_65536() {
 fn a_full_temporary_disk_between_the_two_phases() {
     let mut replicas = Replicas::new();
     let disk = std::sync::Arc::new(quire_fake_disk::FakeDisk::unrecorded());
-    replicas.space = quire::sqlite::TempSpace::new(disk, 600 << 10);
+    replicas.space = quire::internal::sqlite::TempSpace::new(disk, 600 << 10);
     run(&replicas.writer(), "CREATE TABLE t(a, x); INSERT INTO t VALUES(0, '')");
     let mut failures = 0;
     for rows in (20..60).map(|i| i * 7) {

@@ -12,9 +12,9 @@ use crate::common;
 use crate::common::{Collected, Replicas, fails, one, query, run, try_run};
 use crate::trio::{Trio, shop};
 use bytes::BytesMut;
-use quire::member::{Failure, Session};
-use quire::sqlite::connection::Counters;
-use quire::sqlite::{
+use quire::internal::member::{Failure, Session};
+use quire::internal::sqlite::Counters;
+use quire::internal::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, Ran, RowSink, SqlError, Surplus, TimeLimit,
     Value, ValueRef, View,
 };
@@ -44,7 +44,9 @@ fn sql_is_told_the_time_of_the_threads_clock() {
     let machine: u64 = one(&writer, "SELECT unixepoch()").parse().unwrap();
     let now = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     assert!((now - 60..=now).contains(&machine), "{machine}, and it is {now}");
-    quire::sqlite::set_thread_clock(Arc::new(Standing(Duration::from_millis(1_800_000_000_123))));
+    quire::internal::sqlite::set_thread_clock(Arc::new(Standing(Duration::from_millis(
+        1_800_000_000_123,
+    ))));
     assert_eq!(one(&writer, "SELECT CURRENT_TIMESTAMP"), "2027-01-15 08:00:00");
     assert_eq!(one(&writer, "SELECT unixepoch('subsec') * 1000"), "1800000000123");
 }

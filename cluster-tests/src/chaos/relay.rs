@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
-use quire::raft::frames::{HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, PREAMBLE, kind};
+use quire::internal::raft::frames::{HEADER_BYTES, HELLO_BYTES_MAX, Header, Hello, PREAMBLE, kind};
 use quire_base::{Randomness, SplitMix};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use quire::node::offline::open_at_rest;
-use quire::raft::membership::decode_membership;
+use quire::internal::node::open_at_rest;
+use quire::internal::raft::membership::decode_membership;
 use quire_store::log::{EntryKind, ReadOnlyLog};
 
 use super::Size;

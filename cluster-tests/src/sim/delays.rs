@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quire::raft::names::Lookup;
+use quire::internal::raft::names::Lookup;
 use quire_client::{Dial, Stream};
 use quire_store::log::Log;
 use tokio::sync::watch;

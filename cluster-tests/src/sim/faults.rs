@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use quire::raft::machine::applied_members;
+use quire::internal::raft::machine::applied_members;
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use quire_disk::Disk as _;
 use quire_fake_disk::{Cut, Fault};

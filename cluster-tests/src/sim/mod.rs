@@ -31,6 +31,7 @@ pub mod invariants;
 mod links;
 mod load;
 pub mod many;
+pub mod moments;
 mod place;
 mod trace;
 
@@ -41,7 +42,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use quire::member::Member;
+use quire::internal::member::Member;
 use quire_base::{NodeId, Randomness as _, SplitMix};
 use serde::{Deserialize, Serialize};
 use turmoil::Sim;
@@ -123,8 +124,8 @@ fn programs(dir: &Path) -> io::Result<Program> {
 
 /// Creates the simulated network, and gives this thread seeded numbers and the simulated clock.
 fn simulation(seed: u64, network_seed: u64) -> Sim<'static> {
-    quire::raft::runtime::seed_thread(seed);
-    quire::sqlite::set_thread_clock(Arc::new(Simulated));
+    quire::internal::raft::runtime::seed_thread(seed);
+    quire::internal::sqlite::set_thread_clock(Arc::new(Simulated));
     turmoil::Builder::new()
         .rng_seed(network_seed)
         .epoch(std::time::UNIX_EPOCH)

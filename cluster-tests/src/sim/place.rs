@@ -15,10 +15,10 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quire::member::Member;
+use quire::internal::Listener;
+use quire::internal::member::Member;
 use quire::node::config::{Timeouts, WhenBehind};
 use quire::node::{Config, Node, Surroundings};
-use quire::server::Listener;
 use quire_base::{Clock, Env, Executor, NodeId, SplitMix};
 use quire_client::{Dial, Stream};
 use quire_disk::Disk as _;

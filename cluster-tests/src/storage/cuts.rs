@@ -240,7 +240,7 @@ async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> 
 
 /// Checks that the content matches the ledger and passes the integrity checks.
 async fn healthy(
-    member: &Arc<quire::member::Member>,
+    member: &Arc<quire::internal::member::Member>,
     ledger: &Ledger,
     bounds: &Bounds,
 ) -> Result<()> {

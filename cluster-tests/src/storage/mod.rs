@@ -40,7 +40,7 @@ fn count(counts: &mut Counts, what: &'static str, by: u64) {
 /// Runs a future on this thread, with a clock that moves only while all tasks wait.
 pub fn on_a_stopped_clock<T>(future: impl Future<Output = T>) -> T {
     // The fixed seed makes each run the same.
-    quire::raft::runtime::seed_thread(1);
+    quire::internal::raft::runtime::seed_thread(1);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     #[cfg(tokio_unstable)]
     runtime

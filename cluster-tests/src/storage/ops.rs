@@ -7,7 +7,7 @@ use std::collections::hash_map::DefaultHasher;
 use std::hash::{Hash, Hasher};
 
 use anyhow::Result;
-use quire::sqlite::{Columns, RowSink, SqlError};
+use quire::internal::sqlite::{Columns, RowSink, SqlError};
 use quire_client::wire::{Value, ValueRef};
 
 use super::Dice;

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use parking_lot::Mutex;
-use quire::member::{Member, Session};
+use quire::internal::member::{Member, Session};
+use quire::internal::sqlite::{Cancel, Value, ValueRef};
 use quire::node::Config;
-use quire::sqlite::{Cancel, Value, ValueRef};
 use quire_base::{DatabaseName, NodeId};
 use quire_client::{Client, DriverError, ReadLevel};
 use quire_fake_disk::FakeDisk;
@@ -471,12 +471,15 @@ fn damaged(name: &str, error: anyhow::Error) -> Result<Found> {
 #[derive(Default)]
 struct Rows(Vec<(i64, i64, Vec<u8>)>);
 
-impl quire::sqlite::RowSink for Rows {
-    fn columns(&mut self, _: quire::sqlite::Columns<'_>) -> Result<(), quire::sqlite::SqlError> {
+impl quire::internal::sqlite::RowSink for Rows {
+    fn columns(
+        &mut self,
+        _: quire::internal::sqlite::Columns<'_>,
+    ) -> Result<(), quire::internal::sqlite::SqlError> {
         Ok(())
     }
 
-    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), quire::sqlite::SqlError> {
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), quire::internal::sqlite::SqlError> {
         let integer = |at: usize| match values[at] {
             ValueRef::Integer(integer) => integer,
             _ => i64::MIN,

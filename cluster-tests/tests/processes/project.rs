@@ -6,3 +6,4 @@ pub mod packages;
 pub mod planted;
 pub mod relay;
 pub mod releases;
+pub mod uses;

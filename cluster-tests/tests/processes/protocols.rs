@@ -45,7 +45,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::TokioIo;
-use quire::tls::Secret;
+use quire::internal::tls::Secret;
 use quire_client::{Dial, PlainDial, TlsDial};
 use serde_json::{Value, json};
 use tempfile::TempDir;

@@ -16,7 +16,6 @@
 //! | `threads` | runs work that may block |
 //! | `history` | the continuous archive: each commit, between backups |
 //!
-//! Programs use this crate through `quire::backup`.
 //! It does not restore. A restore is an import of the pages that `file` reads.
 //!
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only

@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{self, UnixListener};
 
-use quire::base::{Env, limits};
-use quire::server::Listener;
+use quire::internal::Listener;
+use quire_base::{Env, limits};
 
 use crate::failure::Failure;
 use crate::parked;

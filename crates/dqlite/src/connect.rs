@@ -22,7 +22,7 @@ use rustix::net::{AddressFamily, getsockname};
 use tokio::net::{TcpStream, UnixStream};
 
 use quire::client::{Dial, Stream};
-use quire::raft::connection::{NodeDial, prepare_tcp};
+use quire::internal::raft::connection::{NodeDial, prepare_tcp};
 
 use crate::bind::with_port;
 

@@ -14,9 +14,9 @@ use std::{ptr, slice};
 
 use parking_lot::Mutex;
 
-use quire::base::{MemberInfo, Role};
+use quire::internal::node::{HostDir, new_id};
 use quire::node::Config;
-use quire::node::hosted::{self, HostDir};
+use quire_base::{MemberInfo, Role};
 
 use crate::failure::Failure;
 use crate::handle::Handle;
@@ -85,7 +85,7 @@ extern "C" fn dqlite_version_number() -> c_int {
 #[unsafe(no_mangle)]
 extern "C" fn dqlite_generate_node_id(_address: *const c_char) -> u64 {
     // No node can have the id 0.
-    catch_unwind(hosted::new_id).unwrap_or(0)
+    catch_unwind(new_id).unwrap_or(0)
 }
 
 #[unsafe(no_mangle)]

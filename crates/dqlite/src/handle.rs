@@ -4,10 +4,10 @@ use std::ffi::{CStr, CString, OsString};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use quire::base::{MemberInfo, NodeId, address};
+use quire::internal::node::HostDir;
 use quire::node::Config;
 use quire::node::config::Timeouts;
-use quire::node::hosted::HostDir;
+use quire_base::{MemberInfo, NodeId, address};
 
 use crate::bind::Bound;
 use crate::connect::Connect;
@@ -155,8 +155,8 @@ fn control_dir(data: &Path) -> Result<Option<PathBuf>, Failure> {
         // LXD copies that directory while it runs, and would fail at a socket.
         return Err(wrong("name a directory outside of the node's".to_owned()));
     }
-    quire::disk::create_private_dir(&dir).map_err(|error| wrong(error.to_string()))?;
-    if std::os::unix::net::UnixStream::connect(dir.join(quire::node::security::CONTROL_SOCKET))
+    quire_disk::create_private_dir(&dir).map_err(|error| wrong(error.to_string()))?;
+    if std::os::unix::net::UnixStream::connect(dir.join(quire::node::config::local::CONTROL_SOCKET))
         .is_ok()
     {
         tracing::warn!(dir = %dir.display(), "another node has that control socket, so this one has none");

@@ -6,9 +6,9 @@ use std::thread::{Builder, JoinHandle};
 
 use tokio::sync::mpsc as orders;
 
-use quire::node::hosted::HostDir;
+use quire::internal::node::HostDir;
+use quire::internal::raft::names::{Lookup, SystemLookup};
 use quire::node::{Config, Node};
-use quire::raft::names::{Lookup, SystemLookup};
 
 use crate::bind::Bound;
 use crate::connect::{Connect, Connector};

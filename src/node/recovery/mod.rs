@@ -3,7 +3,7 @@
 
 pub(super) mod ended;
 pub(super) mod losses;
-pub mod offline;
+pub(crate) mod offline;
 pub(super) mod relist;
-pub mod salvage;
+pub(crate) mod salvage;
 pub(super) mod silence;

@@ -15,7 +15,7 @@ use super::offline::{failed, open_at_rest};
 use crate::node::NodeError;
 
 /// Readable part of a database.
-pub struct Salvaged {
+pub(crate) struct Salvaged {
     pub name: String,
     pub pages: PageNo,
     pub page_size: usize,
@@ -26,7 +26,7 @@ pub struct Salvaged {
 
 impl Salvaged {
     /// Reads a page; `false` if it is damaged or does not exist.
-    pub fn read(&self, page: PageNo, out: &mut [u8]) -> Result<bool, NodeError> {
+    pub(crate) fn read(&self, page: PageNo, out: &mut [u8]) -> Result<bool, NodeError> {
         match self.snapshot.read(page, 0, out) {
             Ok(is_there) => Ok(is_there),
             Err(PagesError::Damaged { .. }) => Ok(false),
@@ -36,7 +36,7 @@ impl Salvaged {
 }
 
 /// Opens the databases of the data directory at `path`.
-pub fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
+pub(crate) fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
     let disk = open_at_rest(path)?;
     let catalog = Catalog::open(disk.clone()).map_err(failed)?;
     catalog.all().iter().for_each(|store| store.serve_undamaged_pages());

@@ -3,7 +3,7 @@
 
 pub(super) mod checks;
 pub(super) mod founding;
-pub(super) mod identity;
+pub(crate) mod identity;
 pub(super) mod log_repair;
 pub(super) mod registration;
 pub(super) mod stamp;

@@ -264,7 +264,7 @@ fn name_of(stream: &dyn Stream) -> String {
 }
 
 /// All sources of a node's connections.
-pub struct Listeners {
+pub(crate) struct Listeners {
     pub public: Listener,
     /// Connections of the application that embeds the node. They are trusted.
     pub in_process: Listener,
@@ -289,7 +289,7 @@ async fn bind_loopback(config: &Config, public: SocketAddr) -> Option<Listener> 
 
 /// Accepts connections until `stopping` is true. Then waits until the clients are answered and
 /// their connections have ended, for at most [`limits::SHUTDOWN_CLOSE_MAX`].
-pub async fn serve(
+pub(crate) async fn serve(
     listeners: Listeners,
     context: ConnectionContext,
     mut stopping: watch::Receiver<bool>,

@@ -25,7 +25,7 @@ use quire_base::Permission;
 /// Names and columns of the two tables. A change is JSON in a blob, so that its length is the same
 /// in a database in UTF-16. The second table has one row: a random number that tells this recording
 /// from earlier ones, and how many changes are kept.
-pub const CHANGES_TABLES: [(&str, &str); 2] = [
+pub(crate) const CHANGES_TABLES: [(&str, &str); 2] = [
     ("_quire_changes", "(position INTEGER PRIMARY KEY, at INTEGER NOT NULL, change BLOB NOT NULL)"),
     ("_quire_changes_kept", "(recording INTEGER, seconds INTEGER, bytes INTEGER)"),
 ];

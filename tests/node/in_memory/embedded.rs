@@ -8,8 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use quire::node::{Config, Node, StoredIdentity};
-use quire::sqlite::{Connection, ConnectionOptions, TempSpace, View};
+use quire::internal::node::StoredIdentity;
+use quire::internal::sqlite::{Connection, ConnectionOptions, TempSpace, View};
+use quire::node::{Config, Node};
 use quire_base::threads::consensus_blocked;
 use quire_base::{DatabaseName, Randomness as _, SplitMix};
 use quire_client::wire::Value;

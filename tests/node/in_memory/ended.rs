@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use quire::member::session::Answer;
-use quire::member::{Failure, Member, Session};
-use quire::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
+use quire::internal::member::Answer;
+use quire::internal::member::{Failure, Member, Session};
+use quire::internal::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::DatabaseName;
 use quire_client::wire::{FrameDecoder, Handshake, Params, Request, Response, code};
 use quire_fake_disk::FakeDisk;

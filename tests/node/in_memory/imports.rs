@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::join_all;
-use quire::member::ImportTarget;
-use quire::sqlite::Cancel;
+use quire::internal::member::ImportTarget;
+use quire::internal::sqlite::Cancel;
 use quire_base::DatabaseName;
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quire::member::Member;
+use quire::internal::member::Member;
 use quire_base::DatabaseName;
 use quire_client::wire::Value;
 use quire_fake_disk::FakeDisk;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quire::node::offline::Offline;
+use quire::internal::node::Offline;
 use quire_base::SplitMix;
 
 use crate::trio::Trio;

@@ -1,7 +1,7 @@
 //! The planner's statistics work as on one SQLite connection, although connections are pooled.
 
-use quire::member::session::Answer;
-use quire::sqlite::AllRows;
+use quire::internal::member::Answer;
+use quire::internal::sqlite::AllRows;
 
 use super::*;
 

@@ -12,8 +12,8 @@ mod plain;
 
 use std::fmt::Write as _;
 
-use quire::member::{Failure, Session, session};
-use quire::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
+use quire::internal::member::{Failure, Session, session};
+use quire::internal::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, ValueRef};
 use quire_base::sql;
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi;

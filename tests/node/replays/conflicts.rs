@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::member::Failure;
+use quire::internal::member::Failure;
 use quire_base::RequestId;
 use rusqlite::ffi;
 use tokio::time::{Instant, sleep};
@@ -81,7 +81,7 @@ async fn no_transaction_goes_back_in_time_behind_another_writer() {
         ("BEGIN", "UPDATE auction SET winner = 'bob'", Some("INSERT INTO bid VALUES('ada')")),
         ("BEGIN CONCURRENT", "", None),
     ] {
-        quire::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
+        quire::internal::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
         let (_node, [mut ada, mut bob]) = users(
             "CREATE TABLE bid(who);
              CREATE TABLE other(v);
@@ -112,7 +112,7 @@ async fn the_times_of_one_transaction_stay_apart() {
     for (other, duration) in
         [("UPDATE t SET v = 0", "2.0"), ("UPDATE t SET v = unixepoch()", "NULL")]
     {
-        quire::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
+        quire::internal::sqlite::set_thread_clock(Arc::new(Stopped(Instant::now())));
         let (_node, [mut ada, mut bob]) = users(&format!("{TABLE}; CREATE TABLE job(at)")).await;
         ada.run(&format!("BEGIN CONCURRENT; {now}")).await;
         sleep(Duration::from_secs(2)).await;

@@ -1,6 +1,6 @@
 //! An overtaken transaction commits if it and the other writers have used different keys of an index.
 
-use quire::sqlite::{Cancel, Value};
+use quire::internal::sqlite::{Cancel, Value};
 
 use super::{SETTING, users};
 use crate::common::Collected;

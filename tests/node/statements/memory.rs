@@ -1,8 +1,8 @@
 //! The memory that clients use is limited. Only the client that exceeds the limit gets an error.
 
-use quire::member::{Failure, Session};
+use quire::internal::member::{Failure, Session};
+use quire::internal::sqlite::{Cancel, Value, fail_allocation};
 use quire::node::Config;
-use quire::sqlite::{Cancel, Value, fail_allocation};
 use quire_base::{DatabaseName, limits};
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi;

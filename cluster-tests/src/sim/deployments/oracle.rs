@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use quire::member::Member;
+use quire::internal::member::Member;
 use quire_base::DatabaseName;
 
 use super::DATABASE;

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::member::Member;
-use quire::sqlite::{
+use quire::internal::member::Member;
+use quire::internal::sqlite::{
     Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
     ValueRef, View,
 };

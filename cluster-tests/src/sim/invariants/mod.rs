@@ -18,7 +18,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quire::member::Member;
+use quire::internal::member::Member;
 
 use super::load::Histories;
 use super::place::Place;

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::{Cluster, Options, free_address, program, wait_for};
 use parking_lot::Mutex;
-use quire::backup::{BackupReader, Place};
+use quire_backup::{BackupReader, Place};
 use quire_client::ScheduleStatus;
 
 use crate::cli::import::{CLUSTER, integer, state};

@@ -1,22 +1,53 @@
 //! Runs the test suites of our Go driver and of our Python client, which are in `clients/`. Each
 //! suite starts its own nodes.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
 use cluster_tests::program;
 use cluster_tests::tier::size;
-use cluster_tests::tools::{last_release, python, python_applications};
+use cluster_tests::tools::{last_release, last_releases_clients, python, python_applications};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
-fn run(command: &mut Command, dir: &str) -> Result<()> {
-    run_against(program()?, command, dir)
+/// The modules of Python's tests in the quick tier.
+const QUICK: &[&str] = &[
+    "like_sqlite3",
+    "batches",
+    "asyncio",
+    "functions",
+    "urls",
+    "names",
+    "read_levels",
+    "lost_messages",
+    "concurrent",
+    "retrying",
+    "counters",
+    "credentials",
+    "events",
+    "django",
+    "dialect.Dialect",
+];
+
+/// Without `modules`, all tests run.
+fn python_tests(modules: &[&str]) -> Result<Command> {
+    let mut command = Command::new(python()?);
+    command.args(["-B", "-m", "unittest"]);
+    command.args(modules.iter().map(|name| format!("tests.test_{name}")));
+    Ok(command)
 }
 
-fn run_against(quire: &Path, command: &mut Command, dir: &str) -> Result<()> {
-    command.current_dir(format!("{ROOT}/clients/{dir}")).env("QUIRE_BIN", quire);
+fn run(command: &mut Command, dir: &str) -> Result<()> {
+    run_against(program()?, command, &client(dir))
+}
+
+fn client(language: &str) -> PathBuf {
+    Path::new(ROOT).join("clients").join(language)
+}
+
+fn run_against(quire: &Path, command: &mut Command, dir: &Path) -> Result<()> {
+    command.current_dir(dir).env("QUIRE_BIN", quire);
     let output = command.stdin(Stdio::null()).output()?;
     let [said, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     ensure!(output.status.success(), "{said}{errors}");
@@ -34,25 +65,7 @@ fn the_go_driver() -> Result<()> {
 #[test]
 #[cfg_attr(lacks = "python", ignore = "needs python")]
 fn the_python_client() -> Result<()> {
-    let quick = [
-        "like_sqlite3",
-        "batches",
-        "asyncio",
-        "functions",
-        "urls",
-        "names",
-        "read_levels",
-        "lost_messages",
-        "concurrent",
-        "retrying",
-        "counters",
-        "credentials",
-        "events",
-        "django",
-        "dialect.Dialect",
-    ];
-    let chosen = size(&quick[..], &[], &[]).iter().map(|name| format!("tests.test_{name}"));
-    run(Command::new(python()?).args(["-B", "-m", "unittest"]).args(chosen), "python")
+    run(&mut python_tests(size(QUICK, &[], &[]))?, "python")
 }
 
 /// A team upgrades its programs before its cluster.
@@ -61,7 +74,18 @@ fn the_python_client() -> Result<()> {
 fn pythons_batches_on_the_last_release() -> Result<()> {
     let arguments =
         ["-B", "-m", "unittest", "tests.test_batches", "tests.test_functions.Functions"];
-    run_against(&last_release()?, Command::new(python()?).args(arguments), "python")
+    run_against(&last_release()?, Command::new(python()?).args(arguments), &client("python"))
+}
+
+/// A team upgrades its cluster before its programs.
+#[test]
+#[ignore = "long, needs go, python and the last release"]
+fn the_clients_of_the_last_release() -> Result<()> {
+    let clients = last_releases_clients()?;
+    let mut go = Command::new("go");
+    go.args(["test", "-count=1", "-short"]).env("CGO_ENABLED", "0");
+    run_against(program()?, &mut go, &clients.join("go"))?;
+    run_against(program()?, &mut python_tests(QUICK)?, &clients.join("python"))
 }
 
 fn run_application(name: &str) -> Result<()> {

@@ -8,7 +8,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 use cluster_tests::commands::run;
 use cluster_tests::{Cluster, Options, wait_for};
-use quire::tls::Secret;
+use quire::internal::tls::Secret;
 use quire_client::{Dial, TlsDial};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 

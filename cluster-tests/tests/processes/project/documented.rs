@@ -1,19 +1,76 @@
-//! Runs the examples of the manual. Only their addresses, and the number of the leader, are changed.
-//! CONTRIBUTING.md says how an example is written.
+//! Runs the examples of today's manual, and those of the last release. Only their addresses, and the
+//! number of the leader, are changed. CONTRIBUTING.md says how an example is written.
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::tools::{build_go, python};
+use cluster_tests::tools::{build_go, last_release, python};
 use cluster_tests::{Cluster, file_names, free_ports, leader_known_to, program, wait_for};
 use tempfile::TempDir;
 
 use crate::cli::up::Up;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// The pages and the folder `examples`, as they lie in a checkout.
+struct Manual {
+    root: PathBuf,
+    /// The program that runs the commands. The nodes always run today's.
+    commands: PathBuf,
+}
+
+impl Manual {
+    fn today() -> Result<Manual> {
+        Ok(Manual { root: ROOT.into(), commands: program()?.canonicalize()? })
+    }
+
+    fn of_last_release() -> Result<Manual> {
+        Ok(Manual { root: super::releases::manual(), ..Manual::today()? })
+    }
+
+    fn read(&self, path: &str) -> Result<String> {
+        fs::read_to_string(self.root.join(path)).context(path.to_owned())
+    }
+}
+
+/// Makes two tests of a function: one for each manual.
+macro_rules! for_both_manuals {
+    ($name:ident $(, $tool:literal, $reason:literal)?) => {
+        mod $name {
+            #[tokio::test]
+            $(#[cfg_attr(lacks = $tool, ignore = $reason)])?
+            async fn today() -> anyhow::Result<()> {
+                super::$name(&super::Manual::today()?).await
+            }
+
+            #[tokio::test]
+            $(#[cfg_attr(lacks = $tool, ignore = $reason)])?
+            async fn of_the_last_release() -> anyhow::Result<()> {
+                super::$name(&super::Manual::of_last_release()?).await
+            }
+        }
+    };
+}
+
+for_both_manuals!(the_readme_and_the_tutorial_work_as_written, "curl", "needs curl");
+for_both_manuals!(the_readmes_rolling_upgrade_works_as_written);
+for_both_manuals!(each_guide_works_as_written, "curl", "needs curl");
+for_both_manuals!(the_program_with_our_go_driver_runs, "go", "needs go");
+for_both_manuals!(the_program_with_go_dqlite_runs, "go-dqlite", "needs go-dqlite");
+for_both_manuals!(both_python_programs_run, "python", "needs python");
+for_both_manuals!(the_javascript_program_runs, "javascript", "needs javascript");
+
+/// A team upgrades its cluster before the machines on which its scripts run.
+#[tokio::test]
+#[ignore = "long, needs the last release"]
+async fn the_commands_of_the_last_release_work_with_todays_nodes() -> Result<()> {
+    let manual = Manual { commands: last_release()?, ..Manual::of_last_release()? };
+    the_readme_and_the_tutorial_work_as_written(&manual).await?;
+    each_guide_works_as_written(&manual).await
+}
 
 /// Returns the code blocks of one language.
 fn blocks<'a>(page: &'a str, language: &str) -> Vec<&'a str> {
@@ -85,12 +142,12 @@ struct Checkout {
 }
 
 impl Checkout {
-    async fn start() -> Result<Checkout> {
+    async fn start(manual: &Manual) -> Result<Checkout> {
         let dir = tempfile::tempdir()?;
         let path = dir.path();
         fs::create_dir_all(path.join("target/release"))?;
-        symlink(program()?.canonicalize()?, path.join("target/release/quire"))?;
-        symlink(Path::new(ROOT).join("examples"), path.join("examples"))?;
+        symlink(&manual.commands, path.join("target/release/quire"))?;
+        symlink(manual.root.join("examples"), path.join("examples"))?;
         // At a terminal, curl shows no meter of progress either.
         fs::write(path.join(".curlrc"), "silent\n")?;
 
@@ -140,25 +197,22 @@ impl Checkout {
 }
 
 /// A newcomer starts `quire up` in a checkout, and types the README and then the tutorial.
-#[tokio::test]
-#[cfg_attr(lacks = "curl", ignore = "needs curl")]
-async fn the_readme_and_the_tutorial_work_as_written() -> Result<()> {
-    let mut checkout = Checkout::start().await?;
-    checkout.follow(include_str!("../../../../README.md")).await?;
+async fn the_readme_and_the_tutorial_work_as_written(manual: &Manual) -> Result<()> {
+    let mut checkout = Checkout::start(manual).await?;
+    checkout.follow(&manual.read("README.md")?).await?;
     checkout.up.wait_until_printed("starting it again in 100ms").await?;
-    checkout.follow(include_str!("../../../../docs/tutorial.md")).await
+    checkout.follow(&manual.read("docs/tutorial.md")?).await
 }
 
 /// The newcomer stops that cluster, starts it with a schema, and pastes the rolling upgrade.
-#[tokio::test]
-async fn the_readmes_rolling_upgrade_works_as_written() -> Result<()> {
-    let readme = include_str!("../../../../README.md");
+async fn the_readmes_rolling_upgrade_works_as_written(manual: &Manual) -> Result<()> {
+    let readme = manual.read("README.md")?;
     let (_, section) = readme.split_once("## A rolling upgrade").context("the section")?;
     let [start, upgrade] = blocks(section, "sh")[..] else { anyhow::bail!("two scripts") };
     let (prepare, flags) = start.split_once("target/release/quire up").context("the start")?;
-    assert_eq!(blocks(section, "rust"), [include_str!("../../../../examples/first.rs")]);
+    assert_eq!(blocks(section, "rust"), [manual.read("examples/first.rs")?]);
 
-    let Checkout { up, addresses, dir } = Checkout::start().await?;
+    let Checkout { up, addresses, dir } = Checkout::start(manual).await?;
     up.interrupt()?;
     let paste = |script: &str| {
         let mut shell = Command::new("timeout");
@@ -176,10 +230,8 @@ async fn the_readmes_rolling_upgrade_works_as_written() -> Result<()> {
 }
 
 /// A reader opens any other page first, with a new cluster.
-#[tokio::test]
-#[cfg_attr(lacks = "curl", ignore = "needs curl")]
-async fn each_guide_works_as_written() -> Result<()> {
-    let docs = Path::new(ROOT).join("docs");
+async fn each_guide_works_as_written(manual: &Manual) -> Result<()> {
+    let docs = manual.root.join("docs");
     let mut failures = Vec::new();
     let mut followed = 0;
     for name in file_names(&docs)?.iter().filter(|it| it.ends_with(".md") && *it != "tutorial.md") {
@@ -187,7 +239,7 @@ async fn each_guide_works_as_written() -> Result<()> {
         if blocks(&page, "console").is_empty() {
             continue;
         }
-        if let Err(error) = Checkout::start().await?.follow(&page).await {
+        if let Err(error) = Checkout::start(manual).await?.follow(&page).await {
             failures.push(format!("{name}: {error:#}"));
         }
         followed += 1;
@@ -197,11 +249,17 @@ async fn each_guide_works_as_written() -> Result<()> {
     Ok(())
 }
 
-const CLIENTS: &str = include_str!("../../../../docs/clients.md");
+const CLIENTS: &str = "docs/clients.md";
 
 /// Returns a program of docs/clients.md. Ours is the first in each language, and dqlite's the second.
-fn client_program(language: &str, position: usize, cluster: &Cluster) -> Result<String> {
-    let text = *blocks(CLIENTS, language).get(position).context("a program")?;
+fn client_program(
+    manual: &Manual,
+    language: &str,
+    position: usize,
+    cluster: &Cluster,
+) -> Result<String> {
+    let page = manual.read(CLIENTS)?;
+    let text = *blocks(&page, language).get(position).context("a program")?;
     let mut text = text.to_owned();
     for port in 9001..=9003 {
         for host in ["localhost", "127.0.0.1"] {
@@ -218,53 +276,46 @@ fn check_prints(command: &mut Command, word: &str) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-#[cfg_attr(lacks = "go", ignore = "needs go")]
-async fn the_program_with_our_go_driver_runs() -> Result<()> {
+async fn the_program_with_our_go_driver_runs(manual: &Manual) -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
-    let module = blocks(CLIENTS, "text").first().context("a go.mod")?.replace("../quire", ROOT);
+    let page = manual.read(CLIENTS)?;
+    let module = blocks(&page, "text").first().context("a go.mod")?.replace("../quire", ROOT);
     fs::write(dir.path().join("go.mod"), module)?;
-    fs::write(dir.path().join("main.go"), client_program("go", 0, &cluster)?)?;
+    fs::write(dir.path().join("main.go"), client_program(manual, "go", 0, &cluster)?)?;
 
     let mut go = Command::new("go");
     go.envs([("GO111MODULE", "on"), ("GOFLAGS", ""), ("GOPROXY", "off"), ("CGO_ENABLED", "0")]);
     check_prints(go.args(["run", "."]).current_dir(dir.path()), "tea: 5")
 }
 
-#[tokio::test]
-#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite")]
-async fn the_program_with_go_dqlite_runs() -> Result<()> {
+async fn the_program_with_go_dqlite_runs(manual: &Manual) -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let dir = tempfile::tempdir()?;
-    fs::write(dir.path().join("main.go"), client_program("go", 1, &cluster)?)?;
+    fs::write(dir.path().join("main.go"), client_program(manual, "go", 1, &cluster)?)?;
     build_go(dir.path(), &dir.path().join("first"))?;
     check_prints(&mut Command::new(dir.path().join("first")), "tea: 5")
 }
 
-#[tokio::test]
-#[cfg_attr(lacks = "python", ignore = "needs python")]
-async fn both_python_programs_run() -> Result<()> {
+async fn both_python_programs_run(manual: &Manual) -> Result<()> {
     for position in [0, 1] {
         let cluster = Cluster::start(1).await?;
         let mut python = Command::new(python()?);
         python.env("PYTHONPATH", Path::new(ROOT).join("clients/python"));
         check_prints(
-            python.args(["-B", "-c", &client_program("python", position, &cluster)?]),
+            python.args(["-B", "-c", &client_program(manual, "python", position, &cluster)?]),
             "tea",
         )?;
     }
     Ok(())
 }
 
-#[tokio::test]
-#[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
-async fn the_javascript_program_runs() -> Result<()> {
+async fn the_javascript_program_runs(manual: &Manual) -> Result<()> {
     let cluster = Cluster::start(1).await?;
     let mut node = Command::new("node");
     node.current_dir(Path::new(ROOT).join("cluster-tests/clients/javascript"));
     check_prints(
-        node.args(["--input-type=module", "-e", &client_program("js", 0, &cluster)?]),
+        node.args(["--input-type=module", "-e", &client_program(manual, "js", 0, &cluster)?]),
         "tea: 5",
     )
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster_tests::PATIENCE;
 use cluster_tests::chaos::relay::{Link, Relay};
-use quire::raft::frames::{Hello, PREAMBLE, Standing, VERSION};
-use quire::raft::promises::Promise;
+use quire::internal::raft::frames::{Hello, PREAMBLE, Standing, VERSION};
+use quire::internal::raft::promises::Promise;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::printed;
 use cluster_tests::{Options, PATIENCE, wait_for};
-use quire::tls::Secret;
+use quire::internal::tls::Secret;
 use quire_client::{Dial, TlsDial};
 use rustls::SignatureScheme;
 use rustls::pki_types::CertificateDer;

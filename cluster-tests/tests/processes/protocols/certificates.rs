@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
-use quire::raft::connection::PeerConnection;
-use quire::raft::frames::{Channel, FrameBuilder, Hello, PREAMBLE, Standing, VERSION, kind};
-use quire::tls::{Issued, Secret};
+use quire::internal::raft::connection::PeerConnection;
+use quire::internal::raft::frames::{
+    Channel, FrameBuilder, Hello, PREAMBLE, Standing, VERSION, kind,
+};
+use quire::internal::tls::{Issued, Secret};
 use quire_client::{Dial, PlainDial, TlsDial};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::pki_types::pem::PemObject;

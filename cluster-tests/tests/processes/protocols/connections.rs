@@ -9,10 +9,12 @@ use bytes::BytesMut;
 use cluster_tests::chaos::hostile;
 use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
 use cluster_tests::{Cluster, Options, wait_for};
-use quire::raft::connection::PeerConnection;
-use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
-use quire::raft::messages::{PeerRequest, Question, decode_answer, decode_request, encode_request};
-use quire::raft::promises::Promise;
+use quire::internal::raft::connection::PeerConnection;
+use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::internal::raft::messages::{
+    PeerRequest, Question, decode_answer, decode_request, encode_request,
+};
+use quire::internal::raft::promises::Promise;
 use quire_client::DriverError;
 use quire_client::wire::{Handshake, Params, Request, Response};
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};

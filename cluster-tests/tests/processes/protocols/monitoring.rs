@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{Options, wait_for};
-use quire::metrics::Metrics;
+use quire::internal::Metrics;
 
 use super::query::MANY;
 use super::{Secure, control, follower, logged};

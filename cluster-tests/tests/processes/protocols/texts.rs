@@ -96,8 +96,8 @@ async fn credentials_may_have_any_form() -> Result<()> {
         http.ok("GET /users", "").await?;
 
         let [cert, key, trusted_ca] = [&cert, &key, &ca].map(|path| Some(path.into()));
-        let of_node = quire::tls::Files { cert, key, trusted_ca, ..Default::default() };
-        quire::tls::Tls::load(of_node, Vec::new(), true).map_err(anyhow::Error::msg)?;
+        let of_node = quire::internal::tls::Files { cert, key, trusted_ca, ..Default::default() };
+        quire::internal::tls::Tls::load(of_node, Vec::new(), true).map_err(anyhow::Error::msg)?;
     }
     fs::write(&token, format!("\nTOKEN={}\n\n", secure.admin))?;
     ensure!(refusal(&import)?.contains("token: line 2: write only the token"));

@@ -20,7 +20,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Need;
 use crate::backup::job::{add_origin, header_of, pieces};
-use crate::backup::{self, Header};
 use crate::member::{Failure, origins};
 use crate::server::admin::Operation;
 use crate::server::http::output::{Output, respond};
@@ -28,6 +27,7 @@ use crate::server::http::problem::{Answer, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
 use erasures::Erasures;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
+use quire_backup::{self as backup, Header};
 use quire_base::memory::Held;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};

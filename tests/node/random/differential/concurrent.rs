@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use quire::member::Session;
-use quire::sqlite::Value;
+use quire::internal::member::Session;
+use quire::internal::sqlite::Value;
 use quire_base::{Permission, sql};
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi;

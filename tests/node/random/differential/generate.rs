@@ -4,7 +4,7 @@
 //! The SQL never uses random numbers, the current time, `OR ROLLBACK`, or statements that Quire
 //! refuses (docs/differences.md).
 
-use quire::sqlite::Value;
+use quire::internal::sqlite::Value;
 use quire_base::sql;
 
 use crate::random::Rng;

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use quire::member::Session;
+use quire::internal::member::Session;
 use quire_base::{Clock, Permission, sql};
 use quire_fake_disk::FakeDisk;
 use rusqlite::ffi;
@@ -101,7 +101,7 @@ async fn run_script(session: &mut Session, script: &str) {
 
 async fn run_seed(ledger: &Ledger, seed: u64) {
     let millis = Arc::new(AtomicU32::new(0));
-    quire::sqlite::set_thread_clock(Arc::new(Ticking(millis.clone())));
+    quire::internal::sqlite::set_thread_clock(Arc::new(Ticking(millis.clone())));
     let mut sqlite = Plain::new(1);
     sqlite.follow_clock(&millis);
     sqlite.run(0, ledger.schema, &[], false).unwrap();

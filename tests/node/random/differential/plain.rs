@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-use quire::sqlite::{SqlError, Value, ValueRef};
+use quire::internal::sqlite::{SqlError, Value, ValueRef};
 use quire_base::sql;
 use rusqlite::config::DbConfig;
 use rusqlite::functions::{Context, FunctionFlags};

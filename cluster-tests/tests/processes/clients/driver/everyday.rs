@@ -131,12 +131,9 @@ async fn embedded_migrations_run_once() -> Result<()> {
     quire(&format!("migrate shop {} --server {}", newer.display(), address_of(&node)))?;
     assert_eq!(MIGRATIONS.run(&node.database("shop")?).await?, [""; 0]);
 
-    let gates =
-        embed_migrations!("$CARGO_MANIFEST_DIR/data/releases/0.15/uses/first").module("app");
-    let on_disk = Module::read(
-        "app",
-        concat!(env!("CARGO_MANIFEST_DIR"), "/data/releases/0.15/uses/first").as_ref(),
-    );
+    let gates = embed_migrations!("$CARGO_MANIFEST_DIR/data/uses/first").module("app");
+    let on_disk =
+        Module::read("app", concat!(env!("CARGO_MANIFEST_DIR"), "/data/uses/first").as_ref());
     assert_eq!(gates?.len(), on_disk?.len());
     Ok(())
 }

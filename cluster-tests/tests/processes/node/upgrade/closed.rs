@@ -129,11 +129,11 @@ async fn nodes_that_have_lost_their_rows_register_again() -> Result<()> {
     fleet.wait_open(&[1, 2, 3]).await
 }
 
-/// A node of 0.16 serves beside new ones, also if it has run this release before. It knows no
-/// marks, so a compatible update waits until that node runs this release too.
+/// A node of the last release serves and leads beside new ones. It knows the marks too, so a
+/// compatible update does not wait for it.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn a_gate_of_0_16_works_beside_new_ones() -> Result<()> {
+async fn a_gate_of_the_last_release_works_beside_new_ones() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     let old = fleet.old.clone();
     let new = fleet.builds.make("listed", &["base"], &[("0001_words.sql", super::WORDS)])?;
@@ -146,11 +146,8 @@ async fn a_gate_of_0_16_works_beside_new_ones() -> Result<()> {
     fleet.cluster.transfer(Some(1)).await?;
     fleet.cluster.upgrade();
     fleet.upgrade(3, &new)?;
-    fleet.wait_gate(3, &waits_for(2)).await?;
-    writer.wait_progress().await?;
-
-    fleet.upgrade(1, &old)?;
     fleet.wait_open(&[1, 2, 3]).await?;
+    writer.wait_progress().await?;
     assert_eq!(fleet.words().await?, ["first"]);
     writer.finish(&fleet.database()?).await
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Cluster, Options, wait_for};
-use quire::driver::{Outcome, Text, Value};
 
 use super::{quire, stdout};
 
@@ -75,17 +74,5 @@ fn a_timeout_of_zero_or_of_years_is_taken() -> Result<()> {
 fn health_waits_for_three_seconds() -> Result<()> {
     let help = stdout(quire()?.args(["health", "--help"]))?;
     ensure!(help.contains("[default: 3s]"), "{help}");
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_methods_of_the_first_client_return_their_values() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let shop = cluster.client()?.database("shop");
-    let rows = shop.query("SELECT ?, 'tea'", quire::params![7]).await?;
-    assert_eq!(rows.rows[0].values(), [Value::Integer(7), Value::Text("tea".into())]);
-    assert!(Text::from("a\0b").has_nul() && !Text::from("ab").has_nul());
-    assert_eq!(Text::from("tea").into_bytes(), b"tea");
-    assert!(matches!(Outcome::KnowsNoLeader, Outcome::KnowsNone));
     Ok(())
 }

@@ -10,7 +10,7 @@ use cluster_tests::tools::libdqlite;
 use cluster_tests::{free_ports, wait_for};
 use tokio::process::Child;
 
-use super::{files, quire, script, stdout, unpack};
+use super::{files, manual, quire, script, stdout, unpack};
 
 const STOCK: &str = "SELECT count(*), sum(n) FROM stock";
 
@@ -21,13 +21,12 @@ fn the_library_keeps_its_symbols() -> Result<()> {
     let listed = stdout(Command::new("nm").args(["-Dj", "--defined-only"]).arg(library))?;
     let exported: BTreeSet<&str> = listed.lines().collect();
 
-    for file in files("symbols.txt")? {
-        let recorded = std::fs::read_to_string(&file)?;
-        let recorded: BTreeSet<&str> = recorded.lines().collect();
-        ensure!(recorded.contains("dqlite_node_create"), "{file:?} lists no library");
-        let lost = &recorded - &exported;
-        ensure!(lost.is_empty(), "{file:?}: {lost:?} are gone");
-    }
+    let file = manual().join("symbols.txt");
+    let recorded = std::fs::read_to_string(&file)?;
+    let recorded: BTreeSet<&str> = recorded.lines().collect();
+    ensure!(recorded.contains("dqlite_node_create"), "{file:?} lists no library");
+    let lost = &recorded - &exported;
+    ensure!(lost.is_empty(), "{file:?}: {lost:?} are gone");
     Ok(())
 }
 

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::{data, files, quire, unpack};
+use super::{data, files, manual, quire, unpack};
 
 /// A command or an HTTP request, with the answer of the release.
 #[derive(Debug, Default, Deserialize)]
@@ -35,7 +35,7 @@ struct Call {
     keys: BTreeSet<String>,
 }
 
-pub(super) struct Members {
+pub struct Members {
     pub dir: TempDir,
     processes: Vec<Child>,
 }
@@ -53,16 +53,16 @@ impl Drop for Members {
 }
 
 impl Members {
-    pub(super) fn unpack(archive: &Path) -> Result<Members> {
+    pub fn unpack(archive: &Path) -> Result<Members> {
         Ok(Members { dir: unpack(archive)?, processes: Vec::new() })
     }
 
     /// Returns the token of an admin.
-    pub(super) fn token(&self) -> Result<String> {
+    pub fn token(&self) -> Result<String> {
         Ok(std::fs::read_to_string(self.dir.path().join("token"))?.trim().to_owned())
     }
 
-    pub(super) async fn start(&mut self) -> Result<()> {
+    pub async fn start(&mut self) -> Result<()> {
         for node in 1..=3 {
             let line =
                 format!("serve --config member.toml --dir {node} --address unix:{node}.sock");
@@ -115,7 +115,7 @@ impl Members {
         Ok(text)
     }
 
-    pub(super) async fn repeat(&self, file: &Path) -> Result<()> {
+    pub async fn repeat(&self, file: &Path) -> Result<()> {
         for line in std::fs::read_to_string(file)?.lines() {
             let call: Call = serde_json::from_str(line)?;
             // Only the leader knows some keys, and others need a timely answer of each member.
@@ -156,7 +156,7 @@ impl Members {
         for line in std::fs::read_to_string(file)?.lines() {
             let mut words = line.split(' ');
             let name = words.next().context("an empty line")?;
-            ensure!(quire::metrics::Metrics::NAMES.contains(&name), "{file:?}: {name} is gone");
+            ensure!(quire::internal::Metrics::NAMES.contains(&name), "{file:?}: {name} is gone");
             // A metric with labels shows only after its first event.
             let head = format!("# TYPE quire_{name} ");
             let shown = page.lines().find_map(|line| line.strip_prefix(&head));
@@ -196,8 +196,10 @@ async fn a_stored_cluster_opens_whole_and_answers_as_its_release_did() -> Result
         for caller in callers {
             members.repeat(&caller.join("running.jsonl")).await?;
         }
-        members.check_routes(&release.join("routes.txt"))?;
-        members.check_metrics(&release.join("metrics.txt"))?;
+        if manual().starts_with(release) {
+            members.check_routes(&manual().join("routes.txt"))?;
+            members.check_metrics(&manual().join("metrics.txt"))?;
+        }
     }
     Ok(())
 }

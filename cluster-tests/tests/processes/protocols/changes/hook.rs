@@ -4,10 +4,10 @@
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, run};
 use cluster_tests::{Cluster, wait_for};
-use quire::raft::connection::PeerConnection;
-use quire::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
-use quire::raft::messages::{PeerRequest, decode_answer, encode_request};
-use quire::raft::promises::Promise;
+use quire::internal::raft::connection::PeerConnection;
+use quire::internal::raft::frames::{Channel, Hello, PREAMBLE, Standing, VERSION};
+use quire::internal::raft::messages::{PeerRequest, decode_answer, encode_request};
+use quire::internal::raft::promises::Promise;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 

@@ -1,0 +1,1 @@
+CREATE TABLE customer(id INTEGER PRIMARY KEY, name TEXT);
