@@ -8,9 +8,9 @@
 //! `Session::run` chooses among them. It goes on in `reader.rs`, in `Session::run_in_slot`, or in
 //! `own.rs`. For a concurrent transaction, begin with `replay.rs`.
 //!
-//! An answer waits until the pending versions that its statements read or made are applied
-//! (`PendingVersions`). If such a version is dropped instead, an error replaces the answer. A caller
-//! that has a whole transaction can hold its answers and wait only once (`held.rs`).
+//! Each answer leaves through `exit.rs`. It waits there until the versions that its statements have
+//! read or made are applied (`dependencies.rs`). If such a version is dropped instead, an error
+//! replaces the answer.
 //!
 //! A query writes its rows to a *sink* ([`RowSink`]). A large result is read in *slices*, each of
 //! which fills the sink. [`Session::query`] returns [`Answer::More`] when the sink is full, and
@@ -23,15 +23,15 @@ mod batch;
 mod client_transaction;
 mod contention;
 mod departure;
+mod dependencies;
 mod describe;
+mod exit;
 mod foreign_keys;
-mod held;
 mod idle;
 mod no_rows;
 mod offload;
 mod once;
 mod own;
-mod pending;
 mod reader;
 mod replay;
 mod route;
@@ -59,11 +59,11 @@ pub(crate) use client_transaction::ended_because;
 use client_transaction::{ClientTransaction, Ending};
 use contention::Contention;
 pub(crate) use contention::Outlook;
+use dependencies::{Dependencies, Versions};
+use exit::{Answers, Draft, Drafted};
 use foreign_keys::ForeignKeyState;
-use held::Answers;
 use no_rows::NoRows;
 use once::OnceTransaction;
-use pending::PendingVersions;
 use route::Kind;
 pub(crate) use usage::Usage;
 use work::Work;
@@ -89,7 +89,7 @@ enum Route {
 
 /// Result of trying a statement on one kind of connection.
 enum Attempt<S> {
-    Answer(Answer<S>),
+    Answer(Draft<Answer<S>>),
     /// The statement has not run: SQLite says that it needs another connection.
     Elsewhere(Route, Box<Work<S>>),
 }
@@ -132,8 +132,7 @@ pub struct Session {
     is_single_request: bool,
     busy_timeout: Duration,
     answers: Answers,
-    /// What the last statement of the open transaction has left to the next one.
-    carried: PendingVersions,
+    dependencies: Dependencies,
     /// On whose behalf the running statement waits for the write slot.
     writer: Writer,
     client_transaction: ClientTransaction,
@@ -185,7 +184,7 @@ impl Session {
             is_single_request: false,
             busy_timeout,
             answers: Answers::Sent,
-            carried: PendingVersions::default(),
+            dependencies: Dependencies::default(),
             writer: Writer::Client,
             client_transaction: ClientTransaction::default(),
             counted: None,
@@ -339,39 +338,27 @@ impl Session {
         cancel: &Cancel,
     ) -> Result<Ran, Failure> {
         let had_no_transaction = self.client_transaction.is_none();
-        let mut pending = std::mem::take(&mut self.carried);
-        let result = match self.check_request(sql) {
-            Ok(()) => self.exec_all(sql, params, cancel, &mut pending).await,
-            Err(failure) => Err(failure),
-        };
-
-        match self.finish(result, pending).await {
-            Ok(ran) => Ok(self.with_counters(ran)),
-            Err(failure) => Err(self.after_failure(Ending::of(sql, had_no_transaction), failure)),
-        }
+        let draft = self.exec_all(sql, params, cancel).await;
+        let ran = self.deliver(draft, || Ending::of(sql, had_no_transaction)).await?;
+        Ok(self.with_counters(ran))
     }
 
     /// Runs `sql`, which is one statement or a script of several.
-    async fn exec_all(
-        &mut self,
-        sql: &str,
-        params: Vec<Value>,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<Ran, Failure> {
+    async fn exec_all(&mut self, sql: &str, params: Vec<Value>, cancel: &Cancel) -> Drafted<Ran> {
+        self.check_request(sql)?;
         if sql::is_blank(sql) && !params.is_empty() {
-            return Err(Failure::BindParameters);
+            return Err(Failure::BindParameters.into());
         }
 
         if let Ok(single) = only_statement(sql) {
             let sink = NoRows::of(single);
             let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
-            return self.run(work, pending).await.map(|answer| answer.ran());
+            return Ok(self.run(work).await?.map(|answer| answer.ran()));
         }
 
         // A transaction that begins and commits within the script takes the slot at once.
         self.set_outlook(Outlook::of(sql::pieces(sql).map(|piece| piece.text)));
-        let ran = self.exec_script(sql, params, cancel, pending).await;
+        let ran = self.exec_script(sql, params, cancel).await;
         self.set_outlook(Outlook::default());
         ran
     }
@@ -382,9 +369,8 @@ impl Session {
         sql: &str,
         params: Vec<Value>,
         cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<Ran, Failure> {
-        let mut ran = Ran::default();
+    ) -> Drafted<Ran> {
+        let mut ran = Draft::new(Ran::default());
         let mut pieces = sql::pieces(sql).peekable();
         let mut params = params.into_iter();
         while let Some(piece) = pieces.next() {
@@ -398,7 +384,7 @@ impl Session {
 
             // A long script must not hold the slot beyond the time limit of its transaction.
             self.expire_if_overdue();
-            ran = self.run(work, pending).await?.ran();
+            ran = self.run(work).await?.map(|answer| answer.ran());
         }
         Ok(ran)
     }
@@ -422,21 +408,20 @@ impl Session {
             work
         });
 
-        let answer = self.answer(work).await;
-        answer.map_err(|failure| self.after_failure(Ending::of(sql, had_no_transaction), failure))
+        self.answer(work, || Ending::of(sql, had_no_transaction)).await
     }
 
-    /// Runs `work`, unless its checks have failed, and finishes the request in either case.
+    /// Runs `work`, unless its checks have failed, and ends the request in either case.
     async fn answer<S: RowSink + Send + 'static>(
         &mut self,
         work: Result<Box<Work<S>>, Failure>,
+        ending: impl FnOnce() -> Ending,
     ) -> Result<Answer<S>, Failure> {
-        let mut pending = std::mem::take(&mut self.carried);
-        let result = match work {
-            Ok(work) => self.run(work, &mut pending).await,
-            Err(failure) => Err(failure),
+        let draft = match work {
+            Ok(work) => self.run(work).await,
+            Err(failure) => Err(failure.into()),
         };
-        self.finish(result, pending).await
+        self.deliver(draft, ending).await
     }
 
     /// Reads the next slice after [`Answer::More`].
@@ -445,50 +430,16 @@ impl Session {
         cancel: &Cancel,
         sink: S,
     ) -> Result<Answer<S>, Failure> {
-        let result = match self.reading.take() {
+        let no_query = || Failure::Stopped("no query is in progress on this connection".to_owned());
+        let draft = match self.reading.take() {
             Some(Reading::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
             Some(Reading::Own) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
-                None => Err(Failure::NotLeader),
+                None => Err(Failure::NotLeader.into()),
             },
-            None => Err(Failure::Stopped("no query is in progress on this connection".to_owned())),
+            None => Err(no_query().into()),
         };
-        let pending = std::mem::take(&mut self.carried);
-        let result = self.finish(result, pending).await;
-        result.map_err(|failure| self.after_failure(Ending::None, failure))
-    }
-
-    /// Returns `result` once its pending versions are applied, or an error if that wait fails.
-    async fn finish<T>(
-        &mut self,
-        result: Result<T, Failure>,
-        mut pending: PendingVersions,
-    ) -> Result<T, Failure> {
-        // A request id is valid for one request only.
-        self.request = None;
-        self.writer = Writer::Client;
-
-        if let Some(connection) = self.own_connection() {
-            // A statement that was only prepared can see pending versions, too.
-            pending.add(PendingVersions::of(connection));
-        }
-        // An error waits as well, because it can reveal data that is not committed.
-        let is_held =
-            self.answers == Answers::Held && self.in_transaction() && !pending.any_published();
-        let applied = if pending.is_empty() || is_held {
-            Ok(())
-        } else {
-            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await
-        };
-
-        self.answers.follow(&applied);
-        self.abandon_unless_applied(&applied);
-        self.follow_transaction(result.is_err());
-        let result = applied.and(result).map_err(|failure| pending.for_client(failure));
-        if self.in_transaction() {
-            self.carried = pending.for_next_request();
-        }
-        result
+        self.deliver(draft, || Ending::None).await
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
@@ -505,24 +456,20 @@ impl Session {
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         let is_background = work.sql.starts_with(BACKGROUND_UPDATE);
         self.writer = if is_background { Writer::Background } else { Writer::Client };
         self.contention.note_statement(work.verb);
-        self.leave_old_epoch()?;
-        if !self.in_transaction() {
-            pending.leave_transaction();
-        }
+        self.begin_statement()?;
         if !self.client_transaction.admit(&work.sql)? {
             // This is the ROLLBACK of a transaction that the node has rolled back already.
-            return Ok(Answer::Done(Ran::default(), work.sink));
+            return Ok(Draft::new(Answer::Done(Ran::default(), work.sink)));
         }
 
         let mut route = if self.own.is_some() {
             Route::Own
         } else {
-            self.follow_replacement(pending)?;
+            self.follow_replacement()?;
             match work.kind {
                 Kind::Own => Route::Own,
                 Kind::Write => Route::Slot,
@@ -532,15 +479,15 @@ impl Session {
 
         loop {
             let next = match route {
-                Route::Reader => self.run_on_reader(work, pending).await?,
+                Route::Reader => self.run_on_reader(work).await?,
                 // A reader may write its temporary tables. That needs no slot.
                 Route::Slot if self.permission == Permission::Read => {
                     Attempt::Elsewhere(Route::Own, work)
                 }
                 // These two futures are large. The boxes keep the future of a short read small.
-                Route::Slot => Box::pin(self.run_in_slot(work, pending)).await?,
+                Route::Slot => Box::pin(self.run_in_slot(work)).await?,
                 Route::Own => {
-                    return Box::pin(self.run_following_foreign_keys(work, pending)).await;
+                    return Box::pin(self.run_following_foreign_keys(work)).await;
                 }
             };
             match next {
@@ -553,12 +500,20 @@ impl Session {
         }
     }
 
+    /// Drops what an earlier statement has left, if it does not hold for the next one.
+    fn begin_statement(&mut self) -> Result<(), Failure> {
+        self.leave_old_epoch()?;
+        if !(self.in_transaction() && self.holds_snapshot()) {
+            self.dependencies.leave_snapshot();
+        }
+        Ok(())
+    }
+
     /// Runs a write as a transaction of its own, on the connection of the write slot.
     async fn run_in_slot<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Attempt<S>, Failure> {
+    ) -> Result<Attempt<S>, Draft<Failure>> {
         // The window comes first, so that no session waits for a quorum while it holds the slot.
         self.wait_for_window(&work.cancel).await?;
         let slot = self.wait_for_slot(&work.cancel).await?;
@@ -577,11 +532,12 @@ impl Session {
             }
             _ => None,
         };
-        let (work, done) = match quick {
+        let (work, done, versions) = match quick {
             Some(done) => {
+                let versions = Versions::take_from(&connection);
                 slot.keep_warm(epoch, connection);
                 drop(slot);
-                (work, done)
+                (work, done, versions)
             }
             None => {
                 let clock = self.member.env().clock.clone();
@@ -589,13 +545,14 @@ impl Session {
                 let write = move || {
                     let began = clock.monotonic();
                     let done = work.write(&connection);
+                    let versions = Versions::take_from(&connection);
                     slot.keep_warm(epoch, connection);
                     let took = clock.monotonic().saturating_sub(began);
-                    (done, (work, took))
+                    (done, (work, versions, took))
                 };
-                let (done, (work, took)) = self.offload_write(&cancel, write).await?;
+                let (done, (work, versions, took)) = self.offload_write(&cancel, write).await?;
                 self.note_short(took, || work.shape());
-                (work, done)
+                (work, done, versions)
             }
         };
 
@@ -604,9 +561,9 @@ impl Session {
             return Ok(Attempt::Elsewhere(Route::Own, work));
         }
         self.usage.add(&done);
-        pending.add(done.pending);
+        self.dependencies.add(versions);
         self.count(&work.sql, done.ran);
-        Ok(Attempt::Answer(Answer::Done(done.result?, work.sink)))
+        Ok(Attempt::Answer(Draft::new(Answer::Done(done.result?, work.sink))))
     }
 
     /// Takes a permit to run `work` on this thread, which also serves sockets. Returns `None` if no

@@ -11,6 +11,7 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, ForwardReason};
+use openraft::type_config::alias::InstantOf;
 use tokio::time::{sleep, timeout};
 
 use super::core::Core;
@@ -29,9 +30,12 @@ pub(super) fn is_lapse(error: &ClientWriteError<TypeConfig>) -> bool {
 /// not lead, needs no answer, or has had none.
 pub(super) fn quorum_silence(metrics: &Metrics) -> Option<Duration> {
     leading_term(metrics)?;
-    let mut voters = metrics.membership_config.membership().voter_ids();
     let acked = metrics.last_quorum_acked.as_ref()?;
-    voters.any(|id| id != metrics.id).then(|| acked.into_inner().elapsed())
+    has_other_voters(metrics).then(|| acked.into_inner().elapsed())
+}
+
+fn has_other_voters(metrics: &Metrics) -> bool {
+    metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id)
 }
 
 /// Returns the longest silence of a healthy quorum. It lasts two round trips.
@@ -39,7 +43,28 @@ pub(super) fn silence_max(config: &openraft::Config) -> Duration {
     limits::QUORUM_WAIT_MAX.max(2 * Duration::from_millis(config.election_timeout_max))
 }
 
+/// A leader's term, and the last request that a quorum has answered in it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct QuorumContact {
+    pub term: u64,
+    answered: Option<InstantOf<TypeConfig>>,
+}
+
+impl QuorumContact {
+    pub(super) fn is_confirmed(self) -> bool {
+        self.answered.is_some()
+    }
+}
+
 impl Core {
+    /// Returns `None` if this node does not lead, or needs no answer.
+    pub(super) fn quorum_contact(&self) -> Option<QuorumContact> {
+        let metrics = self.metrics.borrow_watched();
+        let term = leading_term(&metrics).filter(|_| has_other_voters(&metrics))?;
+        let answered = metrics.last_quorum_acked.as_ref().map(|sent| sent.into_inner());
+        Some(QuorumContact { term, answered })
+    }
+
     pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.raft.config().election_timeout_max)
     }
@@ -47,6 +72,11 @@ impl Core {
     /// True if this leader's lease may lapse before openraft handles the next request.
     pub(super) fn lease_may_lapse(&self) -> bool {
         quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > self.lease() / 2)
+    }
+
+    /// True if this leader's quorum has been silent for over two round trips. It may be cut off soon.
+    pub(crate) fn is_quorum_late(&self) -> bool {
+        quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > 2 * self.lease())
     }
 
     /// Waits until a quorum has renewed the lapsed lease. Returns false if that takes too long, or if
@@ -76,11 +106,14 @@ impl Core {
             Some(heard) => heard.into_inner().elapsed(),
             None => self.started.elapsed(),
         };
-        // Writes that wait for the lease give up a moment earlier. So their clients learn that
-        // nothing was written, before the rewind leaves each other outcome unknown.
+        self.cut_off_after().saturating_sub(silence)
+    }
+
+    /// Writes that wait for the lease give up a moment earlier. So their clients learn that nothing
+    /// was written, before the rewind leaves each other outcome unknown.
+    pub(super) fn cut_off_after(&self) -> Duration {
         let config = self.raft.config();
-        let limit = silence_max(config) + Duration::from_millis(config.heartbeat_interval);
-        limit.saturating_sub(silence)
+        silence_max(config) + Duration::from_millis(config.heartbeat_interval)
     }
 
     /// True if this node has heard no leader for too long or, as the leader, no quorum.

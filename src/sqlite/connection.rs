@@ -286,7 +286,9 @@ impl Connection {
         self.guard.begin();
         self.ran.set(None);
 
-        // After a rewind, SQLite may remember a schema that was never committed.
+        // After a rewind, SQLite may remember a schema that was never committed. In this order, a
+        // rewind either fails the check, or drops the version that the answer will wait for.
+        self.link.read_schema_for(sql);
         if !self.link.stands() {
             return Err(rewound());
         }

@@ -4,7 +4,7 @@
 //! A transaction *holds* the version that it reads. After a commit, it holds the new version.
 //!
 //! *Invariant*: each version that a connection reads or creates is recorded in the link before
-//! SQLite returns rows from that version.
+//! SQLite answers from that version, also if SQLite uses only its cached schema.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use quire_base::planted::{Bug, planted};
+use quire_base::sql;
 use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 
 use super::concurrent::loaded::LoadedPages;
@@ -34,10 +35,10 @@ pub enum View {
     Applied,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seen {
-    pub version: u64,
     pub epoch: u64,
+    pub version: u64,
 }
 
 pub struct Published {
@@ -49,6 +50,7 @@ pub struct Published {
 
 #[derive(Default)]
 struct LinkNotes {
+    /// Newest version that was read since [`Link::take_seen`]. A replay can return to an older one.
     seen: Option<Seen>,
     /// Last version that the connection held. Unlike `seen`, this field is never cleared.
     held: Option<Seen>,
@@ -198,6 +200,19 @@ impl Link {
         self.hold(&mut self.notes.lock(), seen);
     }
 
+    /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its cached
+    /// schema alone, with an error, a plan or a description, and then takes no snapshot.
+    #[inline]
+    pub(super) fn read_schema_for(&self, sql: &str) {
+        // A snapshot was recorded when it was taken, and a reader has only applied versions.
+        if self.view == View::Applied || self.holds_version() || sql::control(sql).is_some() {
+            return;
+        }
+        let newest = Some(self.newest()).filter(|_| !planted(Bug::CachedSchemaUnread));
+        let mut notes = self.notes.lock();
+        notes.seen = notes.seen.max(newest);
+    }
+
     pub fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
         let (point, epoch) = (snapshot.point(), snapshot.epoch());
         let mut notes = self.notes.lock();
@@ -218,7 +233,8 @@ impl Link {
     }
 
     fn hold(&self, notes: &mut LinkNotes, seen: Seen) {
-        (notes.seen, notes.held) = (Some(seen), Some(seen));
+        notes.seen = notes.seen.max(Some(seen));
+        notes.held = Some(seen);
         self.holds.store(true, Ordering::Relaxed);
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);
     }
@@ -236,6 +252,13 @@ impl Link {
     /// Returns the schema cookie that a new transaction would see.
     pub fn newest_schema(&self) -> Result<i64, PagesError> {
         schema_cookie(&self.take_snapshot()?)
+    }
+
+    /// True if this connection of the head reads the applied version, with the schema `cookie`, while
+    /// the head may have another schema.
+    pub(super) fn has_schema_beyond(&self, cookie: i64) -> bool {
+        let of_head = || self.store.snapshot_head().and_then(|head| schema_cookie(&head));
+        self.view == View::Head && !self.reads_head() && of_head().ok() != Some(cookie)
     }
 
     /// True when the open transaction no longer reads the newest version. It can commit a write
@@ -273,12 +296,12 @@ impl Link {
         self.failed.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the last version that the connection has held since [`Link::take_seen`] was called.
+    /// Returns the newest version that was read since [`Link::take_seen`] was called.
     pub fn seen(&self) -> Option<Seen> {
         self.notes.lock().seen
     }
 
-    /// Returns the last version that the connection has held since the previous call.
+    /// Returns the newest version that was read since the previous call.
     pub fn take_seen(&self) -> Option<Seen> {
         self.notes.lock().seen.take()
     }

@@ -5,6 +5,7 @@ mod check;
 mod deployments;
 mod failover;
 mod invariants;
+mod moments;
 mod planted;
 mod sim;
 mod storage;

@@ -4,13 +4,11 @@
 //! `FOUND` lists the bugs that this file turns on, each with the rung that must find it. Each
 //! attempt runs in its own process. `storage.rs` and `sim.rs` run the same rungs without a bug.
 //!
-//! Nothing proves that R3 to R7 find these:
+//! `moments.rs` finds the bugs that concern answers. Nothing proves that R3 to R7 find these:
 //!
 //! - `vote-before-entries`, `last-group-unsynced`, `record-past-stage`: each fails a unit test.
 //! - `purge-past-record`, `record-ahead-of-log`, `fold-over-readers`, `repaired-too-early`,
 //!   `applied-by-version`, `connection-reused`: a second guard prevents the damage.
-//! - `stale-read`: a leader that is cut off stops about when the clients find the next one. The bug
-//!   fails a test in `tests/node`, which a test there proves.
 //! - `snapshot-keeps-overlay`: it fails a test of the store, which a test there proves.
 //! - `lease-forgotten`, `leader-restored`: each fails a test in `src/raft`, which a test there proves.
 

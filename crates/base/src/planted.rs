@@ -104,6 +104,12 @@ bugs! {
     HeldAnswerSent = "held-answer-sent",
     /// A check of the read level serves only the transaction for which it was made.
     LevelOutlived = "level-outlived",
+    /// That check serves later requests only if the transaction had its snapshot by then.
+    CheckWithoutSnapshot = "check-without-snapshot",
+    /// What a held answer depends on outlives the connection that has read it.
+    DependenciesDropped = "dependencies-dropped",
+    /// An answer from the cached schema depends on the version of that schema.
+    CachedSchemaUnread = "cached-schema-unread",
     /// A reader begins on the applied version, never on the head.
     HeadServed = "head-served",
     /// A request with an id is executed only once, because its transaction also stores the id.

@@ -26,8 +26,7 @@ impl Session {
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));
-        let answer = self.answer(work).await;
-        answer.map_err(|failure| self.after_failure(ending, failure))
+        self.answer(work, || ending).await
     }
 
     /// Checks that each text is one statement, and that none begins or ends a transaction or a

@@ -12,18 +12,16 @@ use rusqlite::ffi;
 use super::super::Failure;
 use super::super::database::Database;
 use super::Session;
-use super::pending::PendingVersions;
 
 impl Session {
     /// Switches to the store that has the session's name now. A snapshot, a repair, an import or a
     /// renaming may have changed it. Must not be called while the session has its own connection.
-    /// `pending` has the versions of the request's earlier statements.
     #[inline]
-    pub(super) fn follow_replacement(&mut self, pending: &PendingVersions) -> Result<(), Failure> {
+    pub(super) fn follow_replacement(&mut self) -> Result<(), Failure> {
         debug_assert!(self.own.is_none(), "a transaction never continues in another database");
 
         if self.database.is_outdated() {
-            if !pending.is_unused() {
+            if !self.dependencies.is_empty() || self.dependencies.has_committed() {
                 // The statements of one request must not run in two databases.
                 return Err(Failure::NotLeader);
             }
@@ -45,7 +43,7 @@ impl Session {
                         tables";
             return Err(Failure::Refused(text.to_owned()));
         }
-        self.follow_replacement(&PendingVersions::default())?;
+        self.follow_replacement()?;
         Ok(self.database.clone())
     }
 

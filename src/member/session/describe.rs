@@ -7,15 +7,17 @@
 use std::sync::Arc;
 
 use crate::sqlite::connection::Described;
-use crate::sqlite::{Cancel, RowSink, SqlError};
+use crate::sqlite::{Cancel, Connection, RowSink, SqlError};
 use quire_base::sql::{self, Verb};
 
 use super::super::Failure;
-use super::super::database::{Borrowed, Database};
-use super::pending::PendingVersions;
+use super::super::database::Borrowed;
+use super::client_transaction::Ending;
+use super::exit::{Draft, Drafted};
+use super::no_rows::NoRows;
 use super::route::{Kind, begins_writing};
 use super::work::Work;
-use super::{Session, only_statement};
+use super::{Own, Session, only_statement};
 
 /// SQLite's description of a statement, or its reason to refuse the statement.
 type Prepared = Result<Described, SqlError>;
@@ -25,94 +27,94 @@ impl Session {
     /// at which the statement ends.
     pub async fn describe(&mut self, sql: &str) -> Result<(Described, usize), Failure> {
         let first = sql::pieces(sql).next().ok_or(Failure::EmptyStatement)?;
-        let statement = &Arc::from(first.text);
-        let bytes = first.start + first.text.len();
-
-        self.leave_old_epoch()?;
-        if self.transcribing().is_some() {
-            // Preparing a PRAGMA can change a setting, and so end the transcript.
-            let mut pending = std::mem::take(&mut self.carried);
-            let left = self.before_setting(statement, &Cancel::default(), &mut pending).await;
-            Box::pin(self.finish(left, pending)).await?;
-        }
-
-        if self.own.is_none() {
-            self.follow_replacement(&PendingVersions::default())?;
-            let described = match self.describe_on_reader(statement).await {
-                // The error may come from an outdated schema: this node may have lost leadership
-                // without knowing it. So make sure that this node's data is fresh enough for the
-                // session's read level, then try again.
-                Err(_) => {
-                    self.member.check_level(self.level).await?;
-                    self.describe_on_reader(statement).await?
-                }
-                Ok(described) => described,
-            };
-            if !described.needs_own_connection {
-                return Ok((described, bytes));
-            }
-        }
-        if let Some(described) = self.describe_before_snapshot(statement).await {
-            return Ok((described, bytes));
-        }
-
-        self.ensure_own()?;
-        let described = self.describe_on_own(statement).await?;
-        let borrowed = &self.own.as_ref().ok_or(Failure::NotLeader)?.borrowed;
-        self.has_client_state |= borrowed.connection.has_client_state();
-
-        let mut pending = PendingVersions::of_description(&borrowed.connection);
-        let applied = pending.wait_applied(&self.member, self.database.store(), self.level).await;
-        self.abandon_unless_applied(&applied);
-        self.follow_transaction(applied.is_err() || described.is_err());
-        applied?;
-        Ok((described?, bytes))
+        let draft = self.draft_description(first.text.into(), None::<NoRows>).await;
+        let (described, _) = self.deliver(draft, || Ending::None).await?;
+        Ok((described, first.start + first.text.len()))
     }
 
     /// Gives the columns of the one statement in `sql` to `sink`, without running the statement.
     pub async fn describe_columns<S: RowSink + Send + 'static>(
         &mut self,
         sql: &str,
-        mut sink: S,
+        sink: S,
     ) -> Result<(Described, S), Failure> {
-        let statement: Arc<str> = only_statement(sql)?.into();
-        let (described, _) = self.describe(&statement).await?;
-        if described.columns == 0 {
-            return Ok((described, sink));
+        let draft = self.draft_description(only_statement(sql)?.into(), Some(sink)).await;
+        let (described, sink) = self.deliver(draft, || Ending::None).await?;
+        Ok((described, sink.expect("the draft returns the sink")))
+    }
+
+    /// A description tells of the schema, so it must be as fresh as a row.
+    async fn draft_description<S: RowSink + Send + 'static>(
+        &mut self,
+        statement: Arc<str>,
+        mut sink: Option<S>,
+    ) -> Drafted<(Described, Option<S>)> {
+        self.begin_statement()?;
+        // Preparing a PRAGMA can change a setting, and so end the transcript.
+        self.before_setting(&statement, &Cancel::default()).await?;
+        let needs_schema = sql::control(&statement).is_none();
+        if needs_schema && !self.holds_snapshot() {
+            self.wait_until_fresh().await?;
         }
 
+        let described = self.describe_on_any(&statement).await?;
+        if let Some(columns) = sink.take_if(|_| described.columns > 0) {
+            sink = Some(self.tell_columns(statement, &described, columns).await?);
+        }
+        if needs_schema {
+            self.depend_on_own();
+        }
+        Ok(Draft::new((described, sink)))
+    }
+
+    /// Prepares a statement on a reader if that will do, and else on the own connection.
+    async fn describe_on_any(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
+        if self.own.is_none() {
+            self.follow_replacement()?;
+            let described = self.describe_on_reader(statement).await?;
+            if !described.needs_own_connection {
+                return Ok(described);
+            }
+        }
+        if let Some(described) = self.describe_before_snapshot(statement).await {
+            return Ok(described);
+        }
+
+        self.ensure_own()?;
+        let described = self.describe_on_own(statement).await?;
+        self.has_client_state |= self.own_connection().is_some_and(Connection::has_client_state);
+        Ok(described?)
+    }
+
+    async fn tell_columns<S: RowSink + Send + 'static>(
+        &mut self,
+        statement: Arc<str>,
+        described: &Described,
+        mut sink: S,
+    ) -> Result<S, Failure> {
         // A pooled reader knows neither temporary tables nor the schema of an open transaction.
-        let mut own = self.own.take_if(|own| {
-            let connection = &own.borrowed.connection;
-            connection.is_autocommit()
-                || connection.link().holds_version()
-                || described.needs_own_connection
-                || self.has_client_state
-        });
-        let borrow = if described.needs_own_connection { Database::own } else { Database::reader };
-        let pooled = match own {
-            Some(_) => None,
-            None => Some(borrow(&self.database, &self.account, self.permission)?),
+        let needs_own = !self.in_transaction()
+            || self.holds_snapshot()
+            || described.needs_own_connection
+            || self.has_client_state;
+        let own = self.own.take_if(|_| needs_own);
+        let is_own = own.is_some();
+        let lent = match own {
+            Some(own) => own,
+            None => {
+                Own { borrowed: self.database.reader(&self.account, self.permission)?, slot: None }
+            }
         };
 
-        let describe = move || {
-            let borrowed = own.as_ref().map(|own| &own.borrowed).or(pooled.as_ref());
-            let result = match borrowed {
-                Some(borrowed) => borrowed.connection.describe_columns(&statement, &mut sink),
-                None => Ok(()),
-            };
-            (result, sink, own.take(), pooled)
-        };
-        let (result, sink, own, pooled) = self.inline_or_offload(describe).await?;
-        self.own = own.or(self.own.take());
-
-        match pooled {
-            Some(pooled) if described.needs_own_connection => self.database.return_own(pooled),
-            Some(pooled) => self.database.return_reader(pooled),
-            None => {}
+        let tell = move || (lent.connection().describe_columns(&statement, &mut sink), sink, lent);
+        let (told, sink, lent) = self.inline_or_offload(tell).await?;
+        if is_own {
+            self.own = Some(lent);
+        } else {
+            self.database.return_reader(lent.borrowed);
         }
-        result?;
-        Ok((described, sink))
+        told?;
+        Ok(sink)
     }
 
     async fn describe_on_reader(&mut self, statement: &Arc<str>) -> Result<Described, Failure> {
@@ -127,8 +129,7 @@ impl Session {
     /// could write in between. Returns `None` if no transaction is open, if the snapshot is already
     /// taken, or if the reader cannot describe the statement.
     async fn describe_before_snapshot(&mut self, statement: &Arc<str>) -> Option<Described> {
-        let own = self.own.as_ref()?;
-        if !self.in_transaction() || own.borrowed.connection.link().holds_version() {
+        if !self.in_transaction() || self.holds_snapshot() {
             return None;
         }
         let described = self.describe_on_reader(statement).await.ok();

@@ -11,7 +11,7 @@ use crate::sqlite::{RowSink, pragma};
 use quire_base::sql::Verb;
 
 use super::super::Failure;
-use super::pending::PendingVersions;
+use super::exit::Drafted;
 use super::work::Work;
 use super::{Answer, Session};
 
@@ -33,11 +33,10 @@ impl Session {
     pub(super) async fn run_following_foreign_keys<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         if !self.in_transaction() {
             self.resume_foreign_keys()?;
-            return self.run_on_own(work, pending).await;
+            return self.run_on_own(work).await;
         }
 
         let is_setting =
@@ -45,7 +44,7 @@ impl Session {
         let setting = if is_setting { pragma::setting(&work.sql) } else { None };
         let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);
 
-        let answer = self.run_on_own(work, pending).await?;
+        let answer = self.run_on_own(work).await?;
         match wanted {
             // Foreign keys that were off before BEGIN stay off, as in SQLite. Tools rely on that
             // when they run several migrations, each with a closing ON, in one transaction.

@@ -14,6 +14,7 @@ use crate::sqlite::{Cancel, Ran, RowSink, SqlError};
 use super::super::Failure;
 use super::super::database::Borrowed;
 use super::super::executor::{Job, explain_displaced};
+use super::exit::{Draft, Drafted};
 use super::work::{self, Done, Query};
 use super::{Answer, Own, Reading, Session};
 
@@ -76,7 +77,7 @@ impl Session {
         query: Option<Query>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         let shape = query.as_ref().map(Query::shape);
         let lent = Own { borrowed: reader, slot: None };
         let Slice { own: Own { borrowed: reader, .. }, sink, read, took } =
@@ -87,10 +88,10 @@ impl Session {
         self.busy_timeout = reader.connection.notes().busy_timeout.unwrap_or(self.busy_timeout);
         let Some(ran) = read.transpose() else {
             self.reading = Some(Reading::Pooled(reader));
-            return Ok(Answer::More(sink));
+            return Ok(Draft::new(Answer::More(sink)));
         };
         self.database.return_reader(reader);
-        Ok(Answer::Done(ran?, sink))
+        Ok(Draft::new(Answer::Done(ran?, sink)))
     }
 
     /// Like [`Session::read_on`], from the session's own connection.
@@ -100,19 +101,20 @@ impl Session {
         query: Option<Query>,
         cancel: &Cancel,
         sink: S,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         let Slice { own, sink, read, took } = self.read_slice(own, query, cancel, sink).await?;
         self.is_long |= took > quire_base::limits::SHORT_STATEMENT_MAX;
         self.own = Some(own);
+        self.depend_on_own();
         self.follow_settings();
         // The read may have ended the transaction: SQLite can roll back even after a query, if
         // memory or disk space runs out.
         self.client_transaction.follow("", self.in_transaction(), read.as_ref().err());
         let Some(ran) = read? else {
             self.reading = Some(Reading::Own);
-            return Ok(Answer::More(sink));
+            return Ok(Draft::new(Answer::More(sink)));
         };
-        Ok(Answer::Done(ran, sink))
+        Ok(Draft::new(Answer::Done(ran, sink)))
     }
 
     /// Reads one slice. A slice that runs long is interrupted (*displaced*) if no permit for long

@@ -14,7 +14,6 @@ use quire_base::sql::{self, Verb};
 use quire_base::{Permission, RequestId, limits};
 
 use super::super::Failure;
-use super::pending::PendingVersions;
 use super::route::{Kind, kind_of};
 use super::{Session, only_statement};
 
@@ -123,11 +122,10 @@ impl Session {
     /// Looks up the request id before BEGIN. If the transaction was already executed, returns an
     /// error with the stored result. The lookup runs outside the transaction, to avoid taking the
     /// transaction's snapshot early. COMMIT detects a duplicate that is committed after the lookup.
-    pub(super) fn begin_once(&mut self, pending: &mut PendingVersions) -> Result<(), Failure> {
+    pub(super) fn begin_once(&mut self) -> Result<(), Failure> {
         let (Some(request), Some(own)) = (self.request.take(), &self.own) else { return Ok(()) };
         let connection = own.connection();
         let found = connection.keeping_deferral(|| connection.find_request(&request));
-        pending.add(PendingVersions::of(connection));
 
         match found? {
             None => {

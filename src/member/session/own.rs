@@ -10,10 +10,11 @@ use rusqlite::ffi;
 
 use crate::sqlite::{RowSink, SqlError};
 use quire_base::limits;
-use quire_base::sql::Verb;
+use quire_base::planted::{Bug, planted};
+use quire_base::sql::{self, Verb};
 
 use super::super::Failure;
-use super::pending::PendingVersions;
+use super::exit::{Draft, Drafted};
 use super::route::Kind;
 use super::work::{Done, Work};
 use super::{Answer, Own, Reading, Session};
@@ -24,27 +25,26 @@ impl Session {
     pub(super) async fn run_on_own<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         // For the COMMIT of a concurrent transaction, this includes the replay.
-        let writes = self.prepare_own(&work, pending).await?;
+        let writes = self.prepare_own(&work).await?;
 
         // The request id of a transaction is looked up before BEGIN, and stored before COMMIT.
         let begins = work.verb == Verb::Begin;
         let commits = work.verb == Verb::Commit;
         if begins {
-            self.begin_once(pending)?;
+            self.begin_once()?;
         }
         if commits {
             self.remember_transaction()?;
         }
 
         if !writes && matches!(work.verb, Verb::Select | Verb::With) && !self.in_transaction() {
-            return Box::pin(self.query_alone(work, pending)).await;
+            return Box::pin(self.query_alone(work)).await;
         }
-        let Some(own) = self.own.take() else { return Err(Failure::NotLeader) };
+        let Some(own) = self.own.take() else { return Err(Failure::NotLeader.into()) };
         if !writes && work.kind == Kind::ProbablyRead {
-            return self.query_on_own(own, work, pending).await;
+            return self.query_on_own(own, work).await;
         }
 
         // Only a write stores a request id of its own.
@@ -66,13 +66,13 @@ impl Session {
         // SQLite refuses a plain transaction's first write if others have committed since its first
         // read. If a replay gets the transaction to head, the write runs again.
         let error = done.result.as_ref().err();
-        if is_first_write && Box::pin(self.catch_up(error, &work.cancel, pending)).await? {
+        if is_first_write && Box::pin(self.catch_up(error, &work.cancel)).await? {
             // The refused attempt has set `changes()` to 0, and the client knows of no such
             // attempt.
             if let Some(connection) = self.own_connection() {
                 connection.seed(&self.counters);
             }
-            return Box::pin(self.run_on_own(work, pending)).await;
+            return Box::pin(self.run_on_own(work)).await;
         }
 
         let was_quick = took <= limits::SHORT_STATEMENT_MAX;
@@ -80,20 +80,19 @@ impl Session {
         self.database.note_quick(shape, was_quick && done.result.is_ok());
 
         self.usage.add(&done);
-        pending.add(done.pending);
         self.count(&work.sql, done.ran);
         self.after_once(work.request.is_some(), commits);
         if begins && done.result.is_ok() {
             self.begin_transcript(&work.sql);
         }
-        self.after_own(&work.sql, done.result.as_ref().err(), pending);
+        self.after_own(&work.sql, done.result.as_ref().err());
 
         let has_written = self.own_connection().is_some_and(|connection| connection.is_writing());
         if writes && !has_written && !self.contention.must_keep_slot() {
             // The statement changed only a temp table, or failed early.
             self.give_back_slot();
         }
-        Ok(Answer::Done(done.result?, work.sink))
+        Ok(Draft::new(Answer::Done(done.result?, work.sink)))
     }
 
     /// Runs a query outside of a transaction. Like a reader, it reads the applied version, and so
@@ -101,27 +100,15 @@ impl Session {
     async fn query_alone<S: RowSink + Send + 'static>(
         &mut self,
         work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Answer<S>, Failure> {
-        self.wait_until_fresh(pending).await?;
+    ) -> Drafted<Answer<S>> {
+        self.wait_until_fresh().await?;
 
         let own = self.own.take().ok_or(Failure::NotLeader)?;
         let link = own.connection().link().clone();
         link.set_reads_applied(true);
-        let answer = self.query_on_own(own, work, pending).await;
+        let answer = self.query_on_own(own, work).await;
         link.set_reads_applied(false);
         answer
-    }
-
-    /// Waits until the applied version meets the read level, and has the request's own writes.
-    pub(super) async fn wait_until_fresh(
-        &mut self,
-        pending: &mut PendingVersions,
-    ) -> Result<(), Failure> {
-        if !pending.is_empty() {
-            Box::pin(pending.wait_applied(&self.member, self.database.store(), self.level)).await?;
-        }
-        pending.check_level(&self.member, self.level).await
     }
 
     /// Runs a query on this thread if it is short, and else reads its first slice on a thread for
@@ -130,8 +117,7 @@ impl Session {
         &mut self,
         own: Own,
         mut work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Answer<S>, Failure> {
+    ) -> Drafted<Answer<S>> {
         let short = match self.member.executor.try_inline() {
             Some(_permit) => work.try_short_read(own.connection()),
             None => None,
@@ -143,8 +129,8 @@ impl Session {
 
         self.usage.has_scanned |= own.connection().take_has_scanned();
         self.own = Some(own);
-        self.after_own(&work.sql, ran.as_ref().err(), pending);
-        Ok(Answer::Done(ran?, work.sink))
+        self.after_own(&work.sql, ran.as_ref().err());
+        Ok(Draft::new(Answer::Done(ran?, work.sink)))
     }
 
     /// Runs any other statement to its end, and puts `own` back into the session. Returns the
@@ -174,9 +160,9 @@ impl Session {
         Ok((done, work, took))
     }
 
-    /// Updates the session's settings and transaction state, and `pending`, after a statement on
-    /// the own connection.
-    fn after_own(&mut self, sql: &str, error: Option<&SqlError>, pending: &mut PendingVersions) {
+    /// Updates the session's settings and transaction state after a statement on the own
+    /// connection.
+    fn after_own(&mut self, sql: &str, error: Option<&SqlError>) {
         self.follow_settings();
 
         let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
@@ -189,8 +175,15 @@ impl Session {
         }
 
         let Some(connection) = self.own_connection() else { return };
-        pending.add(PendingVersions::of(connection));
-        if pending.any_published() {
+        // BEGIN and SAVEPOINT show nothing. If the transaction has a snapshot, its next statement
+        // depends on that. If not, what they have looked up is of no use to it.
+        let shows_nothing = error.is_none() && self.in_transaction() && sql::control(sql).is_some();
+        if !shows_nothing {
+            self.depend_on_own();
+        } else if !self.holds_snapshot() {
+            connection.take_seen();
+        }
+        if self.dependencies.has_published() {
             if self.contention.began_concurrent() {
                 // The commits of many concurrent transactions can share an entry of the log.
                 self.database.wake_proposer_soon();
@@ -289,18 +282,12 @@ impl Session {
         }
     }
 
-    /// Ends the open transaction if the wait for its versions failed. The connection reports each
-    /// version only once. If the transaction stayed open, its later answers would not wait for
-    /// these versions, and could show uncommitted data.
-    pub(super) fn abandon_unless_applied(&mut self, applied: &Result<(), Failure>) {
-        if applied.is_err() && self.in_transaction() {
-            self.drop_own();
-        }
-    }
-
     /// Closes the own connection, for example because it may have seen dropped versions. The
     /// transaction and the client's state on that connection are lost.
     pub(super) fn drop_own(&mut self) {
+        if planted(Bug::DependenciesDropped) {
+            self.dependencies = Default::default();
+        }
         self.state_lost |= self.has_client_state;
         self.own = None;
         self.counted = None;

@@ -8,7 +8,7 @@ use quire_base::sql::Verb;
 
 use super::super::Failure;
 use super::super::database::Borrowed;
-use super::pending::PendingVersions;
+use super::exit::Draft;
 use super::work::Work;
 use super::{Answer, Attempt, Route, Session};
 
@@ -16,11 +16,10 @@ impl Session {
     pub(super) async fn run_on_reader<S: RowSink + Send + 'static>(
         &mut self,
         mut work: Box<Work<S>>,
-        pending: &mut PendingVersions,
-    ) -> Result<Attempt<S>, Failure> {
-        self.wait_until_fresh(pending).await?;
+    ) -> Result<Attempt<S>, Draft<Failure>> {
+        self.wait_until_fresh().await?;
         // While it waited, a follower may have applied a change of the database's name.
-        self.follow_replacement(pending)?;
+        self.follow_replacement()?;
         // A SELECT without a request id is tried at once, because it cannot write. For any other
         // statement, SQLite is first asked if the statement belongs on a reader.
         let is_select = work.verb == Verb::Select && work.request.is_none();
@@ -41,7 +40,7 @@ impl Session {
         &mut self,
         mut work: Box<Work<S>>,
         may_be_short: bool,
-    ) -> Result<Attempt<S>, Failure> {
+    ) -> Result<Attempt<S>, Draft<Failure>> {
         let (described, reader) = self.reader_for(&work.sql).await?;
         let belongs = match described {
             Ok(described) if described.needs_own_connection => Some(Route::Own),
@@ -88,7 +87,7 @@ impl Session {
         work: Box<Work<S>>,
         reader: Borrowed,
         ran: Result<Ran, SqlError>,
-    ) -> Result<Attempt<S>, Failure> {
+    ) -> Result<Attempt<S>, Draft<Failure>> {
         self.usage.has_scanned |= reader.connection.take_has_scanned();
         let notes = reader.connection.notes();
         self.busy_timeout = notes.busy_timeout.unwrap_or(self.busy_timeout);
@@ -96,6 +95,6 @@ impl Session {
         if ran.is_err() && notes.needs_own_connection {
             return Ok(Attempt::Elsewhere(Route::Own, work));
         }
-        Ok(Attempt::Answer(Answer::Done(ran?, work.sink)))
+        Ok(Attempt::Answer(Draft::new(Answer::Done(ran?, work.sink))))
     }
 }

@@ -21,7 +21,7 @@
 //!    at head, and compares the answers. If a higher rowid was committed meanwhile,
 //!    `connection/order.rs` decides whether that matters. If all is well, the transaction is now an
 //!    ordinary holder of the slot, and `session/own.rs` runs its COMMIT. The client gets its answer
-//!    only once that commit is applied: see `session/pending.rs`.
+//!    only once that commit is applied: see `session/exit.rs`.
 //! 6. **Conflict.** Otherwise [`Session::validate`] rolls back, and the client gets an error in
 //!    place of the COMMIT. `session/client_transaction.rs` refuses a repeated COMMIT. After two
 //!    conflicts in a row, the session's next BEGIN takes the slot.
@@ -44,7 +44,6 @@ use super::super::executor::{Job, explain_displaced};
 use super::Session;
 use super::client_transaction::ended_because;
 use super::contention::{Fallback, Mode};
-use super::pending::PendingVersions;
 use super::work::Work;
 
 // Both reasons complete `phrases::CONFLICT`, so they begin with "another transaction".
@@ -116,27 +115,21 @@ impl Session {
         &mut self,
         sql: &str,
         cancel: &Cancel,
-        pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         if self.transcribing().is_some_and(|connection| connection.would_change_replay(sql)) {
-            Box::pin(self.leave_transcript(NextStatement::QueryOrSetting, cancel, pending)).await?;
+            Box::pin(self.leave_transcript(NextStatement::QueryOrSetting, cancel)).await?;
         }
         Ok(())
     }
 
     /// Waits until the applied version is fresh enough, if `sql` is about to take the snapshot of a
     /// concurrent transaction. Like a reader, such a transaction reads that version, and not head.
-    pub(super) async fn before_snapshot(
-        &mut self,
-        sql: &str,
-        pending: &mut PendingVersions,
-    ) -> Result<(), Failure> {
-        let lacks_snapshot =
-            self.concurrent().is_some_and(|connection| !connection.link().holds_version());
+    pub(super) async fn before_snapshot(&mut self, sql: &str) -> Result<(), Failure> {
+        let lacks_snapshot = self.concurrent().is_some() && !self.holds_snapshot();
         if !lacks_snapshot || sql::control(sql).is_some() {
             return Ok(());
         }
-        self.wait_until_fresh(pending).await
+        self.wait_until_fresh().await
     }
 
     /// Prepares a transaction with a transcript for its next statement. Returns true if the
@@ -145,7 +138,6 @@ impl Session {
         &mut self,
         work: &Work<S>,
         writes: bool,
-        pending: &mut PendingVersions,
     ) -> Result<bool, Failure> {
         let Some(connection) = self.transcribing() else { return Ok(false) };
         if writes && !connection.link().is_private() {
@@ -173,7 +165,7 @@ impl Session {
             _ if writes => NextStatement::Write,
             _ => NextStatement::QueryOrSetting,
         };
-        self.leave_transcript(next, &work.cancel, pending).await?;
+        self.leave_transcript(next, &work.cancel).await?;
         Ok(false)
     }
 
@@ -200,7 +192,6 @@ impl Session {
         &mut self,
         next: NextStatement,
         cancel: &Cancel,
-        pending: &mut PendingVersions,
     ) -> Result<(), Failure> {
         // Private writes can only be kept by a replay. A transaction that has only read is replayed
         // for its first write, unless its reads would hold the slot for too long.
@@ -215,7 +206,7 @@ impl Session {
             if goes_on && let Some(connection) = self.concurrent() {
                 connection.expect_more();
             }
-            self.validate(next, cancel, pending).await?;
+            self.validate(next, cancel).await?;
             if goes_on {
                 self.fall_back(Fallback::Statement);
             }
@@ -228,18 +219,13 @@ impl Session {
     }
 
     /// Takes the slot for a concurrent transaction, and replays it. A conflict rolls it back.
-    async fn validate(
-        &mut self,
-        next: NextStatement,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<(), Failure> {
-        self.take_slot(Verb::Other, cancel, pending).await?;
+    async fn validate(&mut self, next: NextStatement, cancel: &Cancel) -> Result<(), Failure> {
+        self.take_slot(cancel).await?;
         let replayed = match self.replay(cancel).await {
             Ok(replayed) => replayed,
             Err(failure) => {
                 // The private writes are gone, so the transaction must not go on.
-                self.abort(&format!("its replay failed ({failure})"), pending);
+                self.abort(&format!("its replay failed ({failure})"));
                 return Err(failure);
             }
         };
@@ -262,7 +248,7 @@ impl Session {
         self.member.metrics().conflicts.inc();
         self.usage.has_conflicted = true;
         self.contention.note_conflict();
-        self.abort(&why, pending);
+        self.abort(&why);
         Err(error.into())
     }
 
@@ -277,14 +263,11 @@ impl Session {
     }
 
     /// Rolls back after a replay that has failed, and releases the slot.
-    fn abort(&mut self, why: &str, pending: &mut PendingVersions) {
+    fn abort(&mut self, why: &str) {
         self.client_transaction.end(why);
 
         // The error waits for the version that the replay has seen. So a retry sees it, too.
-        if let Some(connection) = self.own_connection() {
-            pending.add(PendingVersions::of(connection));
-        }
-
+        self.depend_on_own();
         self.roll_back();
         self.give_back();
     }
@@ -298,11 +281,9 @@ impl Session {
         &mut self,
         error: Option<&SqlError>,
         cancel: &Cancel,
-        pending: &mut PendingVersions,
     ) -> Result<bool, Failure> {
         let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
-        let caught_up =
-            if has_old_snapshot { self.get_to_head(cancel, pending).await } else { Ok(false) };
+        let caught_up = if has_old_snapshot { self.get_to_head(cancel).await } else { Ok(false) };
 
         if let Some(connection) = self.transcribing() {
             connection.end_transcript();
@@ -321,18 +302,14 @@ impl Session {
 
     /// Takes the slot for a plain transaction, and replays its reads. Returns false if an answer
     /// has changed. The transaction then still reads its old snapshot.
-    async fn get_to_head(
-        &mut self,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<bool, Failure> {
+    async fn get_to_head(&mut self, cancel: &Cancel) -> Result<bool, Failure> {
         if !self.holds_write_slot() {
             // Replay once before the wait, so that a transaction that will be refused does not
             // wait.
             if self.database.slot().is_used() && !self.replay(cancel).await?.is_equal() {
                 return Ok(false);
             }
-            self.take_slot(Verb::Other, cancel, pending).await?;
+            self.take_slot(cancel).await?;
         }
 
         // Head may have moved during the wait. It cannot move now that the slot is ours.

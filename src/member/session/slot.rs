@@ -16,19 +16,14 @@ use quire_base::{Permission, limits};
 use super::super::Failure;
 use super::super::write::SlotGuard;
 use super::Session;
-use super::held::Answers;
-use super::pending::PendingVersions;
+use super::exit::Answers;
 use super::route::begins_writing;
 use super::work::Work;
 
 impl Session {
     /// Gives the session its own connection. If the statement will write, also waits for room in
     /// the run-ahead window and for the write slot. Returns true if the statement will write.
-    pub(super) async fn prepare_own<S>(
-        &mut self,
-        work: &Work<S>,
-        pending: &mut PendingVersions,
-    ) -> Result<bool, Failure> {
+    pub(super) async fn prepare_own<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
         let only_reads = self.permission == Permission::Read;
         let is_immediate = work.verb == Verb::Begin && begins_writing(&work.sql);
         if only_reads && is_immediate {
@@ -39,27 +34,31 @@ impl Session {
         let opens = matches!(work.verb, Verb::Begin | Verb::Savepoint) && !self.in_transaction();
         // The node's own sessions have no number. They never wait, because a stop may need them.
         // Nor does a script that has committed a part, because its client could not repeat it.
-        if opens && self.counted.is_none() && self.number != 0 && !pending.any_published() {
+        let may_wait = self.number != 0 && !self.dependencies.has_published();
+        if opens && self.counted.is_none() && may_wait {
             self.counted = Some(self.member.enter_transaction().await);
+        }
+        // BEGIN shows nothing, and so needs no check. But a client repeats a failed BEGIN on the next
+        // leader, whereas a failed first statement costs it the transaction.
+        if opens && self.member.core().is_quorum_late() {
+            self.dependencies.check_level(&self.member, self.level).await?;
         }
 
         let falls_back = opens && self.contention.open(&work.sql);
         if self.own.is_none() && is_immediate {
             // This takes a connection too, but only after the wait.
-            self.take_slot(work.verb, &work.cancel, pending).await?;
+            self.take_slot(&work.cancel).await?;
             return Ok(true);
         }
         self.ensure_own()?;
 
         // `will_write` prepares the statement, which can change a setting or take the snapshot.
-        self.before_setting(&work.sql, &work.cancel, pending).await?;
-        self.before_snapshot(&work.sql, pending).await?;
+        self.before_setting(&work.sql, &work.cancel).await?;
+        self.before_snapshot(&work.sql).await?;
         let writes = self.will_write(work).await?;
 
         // A statement that goes into a transcript needs no slot, even if it writes.
-        if self.transcribing().is_some()
-            && Box::pin(self.follow_transcript(work, writes, pending)).await?
-        {
+        if self.transcribing().is_some() && Box::pin(self.follow_transcript(work, writes)).await? {
             return Ok(writes);
         }
 
@@ -71,7 +70,7 @@ impl Session {
         // SQLite refuses the writes of a transaction that reads a version below the head. So
         // waiting for the slot would be useless.
         if lacks_slot && !own.connection().link().is_overtaken() {
-            self.take_slot(work.verb, &work.cancel, pending).await?;
+            self.take_slot(&work.cancel).await?;
         }
         Ok(writes)
     }
@@ -79,20 +78,15 @@ impl Session {
     /// Waits for room in the run-ahead window and for the write slot. A session without an own
     /// connection takes one from the pool only after that wait. By then the previous writer has
     /// returned its connection, which has an up-to-date page cache, and this session gets it.
-    pub(super) async fn take_slot(
-        &mut self,
-        verb: Verb,
-        cancel: &Cancel,
-        pending: &mut PendingVersions,
-    ) -> Result<(), Failure> {
+    pub(super) async fn take_slot(&mut self, cancel: &Cancel) -> Result<(), Failure> {
         self.wait_for_window(cancel).await?;
 
-        // A transaction that answers its client before COMMIT needs the read level checked. That
-        // takes a round trip to a quorum, which must not be spent in the slot.
-        let is_transaction = verb == Verb::Begin || self.in_transaction();
+        // A first read that is answered before COMMIT needs the read level checked. That takes a
+        // round trip to a quorum, which should not be spent in the slot.
+        let is_first_read = self.in_transaction() && !self.holds_snapshot();
         let waits_at_commit = self.answers == Answers::Held || self.contention.commits_in_request();
-        if is_transaction && !waits_at_commit && !pending.is_level_checked() {
-            pending.check_level(&self.member, self.level).await?;
+        if is_first_read && !waits_at_commit {
+            self.dependencies.check_level(&self.member, self.level).await?;
         }
         let slot = self.wait_for_slot(cancel).await?;
 

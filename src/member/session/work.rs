@@ -15,7 +15,6 @@ use crate::sqlite::{
 };
 use quire_base::sql::{self, Verb};
 
-use super::pending::PendingVersions;
 use super::route::{Kind, kind_of};
 
 /// A write may run on a thread that serves sockets only if its text and parameters together have at
@@ -86,7 +85,6 @@ pub(crate) struct Done {
     /// Counters such as `changes()` after the statement, even if it failed. `None` if the statement
     /// was read-only or did not run.
     pub ran: Option<Ran>,
-    pub pending: PendingVersions,
     /// Set if the statement has not run, because it needs a connection of the session's own.
     pub needs_own_connection: bool,
     pub has_scanned: bool,
@@ -257,11 +255,9 @@ impl Done {
             _ => noted,
         };
 
-        let pending = PendingVersions::of(connection);
         Done {
             result,
             ran,
-            pending,
             needs_own_connection,
             has_scanned: connection.take_has_scanned(),
             has_changed: connection.total_changes() != changes_before,

@@ -448,7 +448,10 @@ impl Run {
         if let Shown::Between(_, after) = shown {
             out.put(after);
         }
-        ran.map(drop).map_err(|problem| self.fail(problem))
+        let Err(problem) = ran else { return Ok(()) };
+        // This error may become the answer to the whole request, and can show what was read.
+        self.release_answers(out).await?;
+        Err(self.fail(problem))
     }
 
     /// Begins one statement of the client.

@@ -32,9 +32,13 @@ impl Connection {
             self.unjudged(asked).map_err(|error| with_cause(&self.link, error.into()))?
         };
 
-        if self.schema_version.swap(version, Ordering::Relaxed) != version {
+        // The connection may have cached the head's schema, and now reads the applied version.
+        let may_be_ahead = self.link.has_schema_beyond(version);
+        if self.schema_version.swap(version, Ordering::Relaxed) != version || may_be_ahead {
             self.forget_schema()?;
         }
+        // A rewind just now would have hidden that.
+        self.check_valid()?;
 
         // Without a snapshot, the next statement may read a newer version, and must check again.
         if !reads_nothing {

@@ -1,0 +1,171 @@
+//! The one way by which rows, counts, descriptions and errors leave a session.
+//!
+//! Whatever runs or prepares a statement returns a [`Draft`]. Only [`Session::deliver`] can open
+//! one, and it first waits for the session's [dependencies](super::dependencies).
+//!
+//! A protocol that has a whole transaction can *hold* its answers. It then gets them at once, keeps
+//! them from its client, and waits only once, when the write slot is free again.
+//!
+//! *Invariant*: an answer is delivered only when all that it depends on is applied and fresh. A held
+//! one is released only then.
+
+use quire_base::Fate;
+use quire_base::planted::{Bug, planted};
+
+use super::super::Failure;
+use super::super::databases::queue::Writer;
+use super::Session;
+use super::client_transaction::Ending;
+use super::dependencies::Versions;
+use crate::sqlite::SqlError;
+
+/// A result or an error that may show what a quorum does not hold.
+#[must_use]
+pub(super) struct Draft<T>(T);
+
+pub(super) type Drafted<T> = Result<Draft<T>, Draft<Failure>>;
+
+impl<T> Draft<T> {
+    pub(super) fn new(value: T) -> Draft<T> {
+        Draft(value)
+    }
+
+    pub(super) fn map<U>(self, change: fn(T) -> U) -> Draft<U> {
+        Draft(change(self.0))
+    }
+}
+
+impl From<Failure> for Draft<Failure> {
+    fn from(failure: Failure) -> Draft<Failure> {
+        Draft(failure)
+    }
+}
+
+impl From<SqlError> for Draft<Failure> {
+    fn from(error: SqlError) -> Draft<Failure> {
+        Draft(error.into())
+    }
+}
+
+/// What the caller of a session does with an answer.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Answers {
+    /// It may send it at once.
+    Sent,
+    Held,
+    /// A wait has failed, so the held answers may show what was never committed.
+    Void {
+        is_outcome_unknown: bool,
+    },
+}
+
+impl Session {
+    /// Ends a request. Returns its answer once the client may see it, or else the reason why not.
+    /// `ending` says what a failure leaves of the client's transaction.
+    pub(super) async fn deliver<T>(
+        &mut self,
+        draft: Drafted<T>,
+        ending: impl FnOnce() -> Ending,
+    ) -> Result<T, Failure> {
+        // A request id is valid for one request only.
+        self.request = None;
+        self.writer = Writer::Client;
+
+        let result = draft.map(|Draft(answer)| answer).map_err(|Draft(failure)| failure);
+        if result.is_err() {
+            // An error can come from any step, and tells of the data like a row does.
+            self.depend_on_own();
+        }
+
+        // Later statements of a held request must know whether a commit has succeeded.
+        let is_held = self.answers == Answers::Held
+            && self.in_transaction()
+            && !self.dependencies.has_published();
+        let waited = if is_held || self.dependencies.is_empty() {
+            Ok(())
+        } else {
+            Box::pin(self.wait_for_dependencies()).await
+        };
+
+        self.follow_transaction(result.is_err());
+        let has_committed = self.dependencies.has_committed();
+        self.dependencies.end_request(self.has_read_snapshot());
+
+        let failure = match (result, waited) {
+            (Ok(answer), Ok(())) => return Ok(answer),
+            (Err(failure), _) if failure.fate() == Fate::OutcomeUnknown => failure,
+            (_, Err(failure)) | (Err(failure), Ok(())) => failure,
+        };
+        let failure = match failure {
+            // This one says that nothing was executed.
+            Failure::NotLeader if has_committed => Failure::LeadershipLost,
+            other => other,
+        };
+        self.void_if_unknown(&failure);
+        Err(self.after_failure(ending(), failure))
+    }
+
+    /// The caller must send no answer to its client until [`Session::release_answers`] succeeds.
+    pub(crate) fn hold_answers(&mut self) {
+        self.answers = Answers::Held;
+    }
+
+    /// Waits until all answers so far may be sent. Later statements wait by themselves again.
+    pub(crate) async fn release_answers(&mut self) -> Result<(), Failure> {
+        let draft = match std::mem::replace(&mut self.answers, Answers::Sent) {
+            Answers::Void { is_outcome_unknown: true } => Err(Failure::LeadershipLost.into()),
+            Answers::Void { is_outcome_unknown: false } => Err(Failure::NotLeader.into()),
+            _ if self.dependencies.is_empty() || planted(Bug::HeldAnswerSent) => return Ok(()),
+            Answers::Held | Answers::Sent => Ok(Draft(())),
+        };
+        Box::pin(self.deliver(draft, || Ending::None)).await
+    }
+
+    /// Makes the answers depend on what the own connection has read and published. Call this after
+    /// each statement on it.
+    pub(super) fn depend_on_own(&mut self) {
+        if let Some(own) = &self.own {
+            self.dependencies.add(Versions::take_from(own.connection()));
+        }
+    }
+
+    /// Waits until the applied version meets the read level, and has the request's own writes.
+    pub(super) async fn wait_until_fresh(&mut self) -> Result<(), Failure> {
+        if !self.dependencies.is_empty() {
+            Box::pin(self.wait_for_dependencies()).await?;
+        }
+        self.dependencies.check_level(&self.member, self.level).await
+    }
+
+    /// A failed wait ends all that was built on its versions: the held answers, and the transaction.
+    async fn wait_for_dependencies(&mut self) -> Result<(), Failure> {
+        let waited = self.dependencies.wait(&self.member, self.database.store(), self.level).await;
+        if waited.is_err() {
+            if self.answers == Answers::Held {
+                self.answers = Answers::Void { is_outcome_unknown: false };
+            }
+            if self.in_transaction() {
+                self.drop_own();
+            }
+        }
+        waited
+    }
+
+    /// After a commit in doubt, the release must not say that nothing was executed.
+    fn void_if_unknown(&mut self, failure: &Failure) {
+        if self.answers != Answers::Sent && failure.fate() == Fate::OutcomeUnknown {
+            self.answers = Answers::Void { is_outcome_unknown: true };
+        }
+    }
+
+    /// True if the own connection holds a snapshot.
+    pub(super) fn holds_snapshot(&self) -> bool {
+        self.own_connection().is_some_and(|connection| connection.link().holds_version())
+            || planted(Bug::CheckWithoutSnapshot) && self.in_transaction()
+    }
+
+    /// True if an answer has come from that snapshot. BEGIN IMMEDIATE takes one, and shows nothing.
+    fn has_read_snapshot(&self) -> bool {
+        self.holds_snapshot() && self.own_connection().is_some_and(|it| it.link().seen().is_none())
+    }
+}
