@@ -240,6 +240,14 @@ impl Place {
         removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
     }
 
+    /// Removes this directory, if it is empty. A bucket has no empty directories.
+    pub(super) async fn remove_if_empty(&self) {
+        let Place::Local(path) = self else { return };
+        let remove = |path: &Path| remove_abandoned(path).and_then(|()| fs::remove_dir(path));
+        // If it has files, this fails. Any other failure only leaves an empty directory.
+        let _ = self.on_disk(path, remove).await;
+    }
+
     /// Writes a small file, in one request.
     pub(super) async fn put(&self, bytes: Vec<u8>) -> Result<()> {
         match self {
@@ -356,7 +364,11 @@ fn create_directory(directory: &Path) -> io::Result<()> {
 
 /// Creates the unfinished file for `path`. Also removes the unfinished files of killed processes.
 fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
-    let directory = directory_of(path);
+    remove_abandoned(directory_of(path))?;
+    new_partial(directory_of(path))
+}
+
+fn remove_abandoned(directory: &Path) -> io::Result<()> {
     let (prefix, suffix) = PARTIAL;
     for Entry { name, .. } in list_directory(directory)? {
         let path = directory.join(&name);
@@ -366,12 +378,19 @@ fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
             let _ = fs::remove_file(&path);
         }
     }
-    new_partial(directory)
+    Ok(())
 }
 
 fn new_partial(directory: &Path) -> io::Result<NamedTempFile> {
-    create_directory(directory)?;
-    tempfile::Builder::new().prefix(PARTIAL.0).suffix(PARTIAL.1).tempfile_in(directory)
+    let create = || {
+        create_directory(directory)?;
+        tempfile::Builder::new().prefix(PARTIAL.0).suffix(PARTIAL.1).tempfile_in(directory)
+    };
+    match create() {
+        // The directory was removed while it was still empty.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => create(),
+        created => created,
+    }
 }
 
 fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {

@@ -24,7 +24,9 @@ use crate::member::archives::{self, Archive, Edit, Settings};
 use crate::member::{ArchiveState, Member};
 use quire_backup::Place;
 use quire_backup::history::{Condition, Directory, Facts, Run};
-use quire_backup::history::{began_ms, check_storage, directory_of, renew_mark};
+use quire_backup::history::{
+    began_ms, check_storage, directory_of, remove_empty_directories, renew_mark,
+};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, millis};
 use quire_store::pages::Snapshot;
@@ -201,14 +203,17 @@ impl Upkeep {
         Ok(listed.count_files())
     }
 
-    /// Writes the destination's mark again, before a rule for old files could remove it.
+    /// Writes the destination's mark again, before a rule for old files could remove it. Also
+    /// tidies the destination.
     async fn keep_mark(&self, renewed_at: &mut Option<Instant>) -> Result<()> {
         // An empty mount point must not get a mark.
         self.checked_directory().await?;
 
         let every = Duration::from_millis(self.archive.keep_ms / 2);
         if renewed_at.is_none_or(|at| at.elapsed() >= every) {
-            renew_mark(self.storage.place().await?).await?;
+            let destination = self.storage.place().await?;
+            renew_mark(destination).await?;
+            remove_empty_directories(destination, &self.cluster()?).await?;
             *renewed_at = Some(Instant::now());
         }
         Ok(())

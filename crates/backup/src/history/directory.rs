@@ -54,6 +54,18 @@ pub async fn renew_mark(archive: &Place) -> Result<()> {
     archive.join(ROOT).join(MARK).put("Quire keeps archives here.\n".into()).await
 }
 
+/// Removes the empty directories of a cluster's databases. A leader may have died between the last
+/// file and its directory, and releases up to 0.17 have removed none.
+pub async fn remove_empty_directories(archive: &Place, cluster: &str) -> Result<()> {
+    let root @ Place::Local(_) = archive.join(ROOT) else { return Ok(()) };
+    for entry in root.list().await? {
+        if entry.bytes.is_none() && entry.name.starts_with(&format!("{cluster}-")) {
+            root.join(&entry.name).remove_if_empty().await;
+        }
+    }
+    Ok(())
+}
+
 /// Fails if the destination has no mark.
 pub async fn check_mark(archive: &Place) -> Result<()> {
     let mark = archive.join(ROOT).join(MARK);
@@ -426,6 +438,7 @@ impl Directory {
                 file.place.remove().await?;
             }
             place.join(CLOCK).remove().await?;
+            place.remove_if_empty().await;
             Directory::list(place).await
         })
     }

@@ -58,7 +58,7 @@ pub use choosing::unclear::{Alternative, Unclear};
 pub use condition::{Condition, Witness, check_storage};
 pub use details::walk::{Step, Walk, version_near};
 pub use details::{REPLAYED_BYTES_MAX, add_details};
-pub use directory::renew_mark;
+pub use directory::{remove_empty_directories, renew_mark};
 pub use facts::{Ancestor, Facts, Known, Leader, Origin, Predecessor};
 pub use rebuild::lacks_start;
 pub use segment::PageUse;

@@ -424,7 +424,26 @@ fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<
         let (_, writer, at) = archive.resume().await?;
         writer.append_last(&Batch::after(at), &archive.to).await?;
         Directory::expire(archive.place(), 1_000_000, 1000).await?;
-        assert!(archive.files()?.is_empty(), "a dropped database expires");
+        assert!(!archive.place().is_directory().await?, "a dropped database expires");
+        Ok(())
+    })
+}
+
+#[test]
+fn only_a_clusters_own_empty_directories_are_removed() -> Result<()> {
+    runtime().block_on(async {
+        let dir = tempfile::tempdir()?;
+        let archive = Place::Local(dir.path().into());
+        let directories = [("ab", 1), ("ab", 2), ("cd", 1)];
+        let [empty, used, foreign] = directories.map(|(of, id)| directory_of(&archive, of, id));
+        for directory in [&empty, &used, &foreign] {
+            std::fs::create_dir_all(directory.to_string())?;
+        }
+        used.join("file").put(vec![1]).await?;
+
+        remove_empty_directories(&archive, "ab").await?;
+        assert!(!empty.is_directory().await?);
+        assert!(used.is_directory().await? && foreign.is_directory().await?);
         Ok(())
     })
 }
