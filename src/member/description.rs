@@ -2,9 +2,10 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use super::Release;
 use quire_base::codec::{Malformed, Reader};
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Description {
     /// True while the member leads and accepts writes.
     pub leads: bool,
@@ -12,98 +13,89 @@ pub struct Description {
     pub may_lead: bool,
     /// True if the member admits clients, and is not giving up its vote.
     pub lets_in: bool,
-    /// True if the member's build can apply changes of the catalog.
-    pub changes_catalog: bool,
-    /// True if the member's build checks users and records changes.
-    pub checks_access: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
+    /// For a member before 0.18: the earliest release that describes itself like this.
+    pub(crate) release: Release,
 }
 
 /// Bits of the first byte of a description.
 const LEADS: u8 = 1;
 const MAY_LEAD: u8 = 2;
 const LETS_IN: u8 = 4;
-const CHANGES_CATALOG: u8 = 8;
-const CHECKS_ACCESS: u8 = 16;
 
-/// Set by each member from 0.16 on. [`Description`] is public, and cannot get a field for it.
+/// Members up to 0.17 send no release, and judge the others by these bits.
+const SINCE_0_14: u8 = 8 | 16;
 const SINCE_0_16: u8 = 32;
 
-/// Encodes the description that this member gives of itself.
-pub(crate) fn encode_own_description(description: Description) -> Bytes {
-    let mut bytes = encode_description(description).to_vec();
-    if let Some(bits) = bytes.first_mut() {
-        *bits |= SINCE_0_16;
+impl Description {
+    pub(crate) fn encode(self) -> Bytes {
+        let bits = [(self.leads, LEADS), (self.may_lead, MAY_LEAD), (self.lets_in, LETS_IN)];
+        let bits: u8 = bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum();
+
+        let mut out = BytesMut::new();
+        out.put_u8(bits | SINCE_0_14 | SINCE_0_16);
+        out.put_u64_le(self.failure_domain);
+        out.put_u64_le(self.weight);
+        out.put_u32_le(self.release.major);
+        out.put_u32_le(self.release.minor);
+        out.freeze()
     }
-    bytes.into()
-}
 
-pub(crate) fn is_since_0_16(description: &[u8]) -> bool {
-    description.first().is_some_and(|bits| bits & SINCE_0_16 != 0)
-}
-
-pub(crate) fn encode_description(description: Description) -> Bytes {
-    let mut out = BytesMut::with_capacity(17);
-    let Description { leads, may_lead, lets_in, changes_catalog, .. } = description;
-    let bits = [
-        (leads, LEADS),
-        (may_lead, MAY_LEAD),
-        (lets_in, LETS_IN),
-        (changes_catalog, CHANGES_CATALOG),
-        (description.checks_access, CHECKS_ACCESS),
-    ];
-    out.put_u8(bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum());
-    out.put_u64_le(description.failure_domain);
-    out.put_u64_le(description.weight);
-    out.freeze()
-}
-
-pub(crate) fn decode_description(bytes: &[u8]) -> Result<Description, Malformed> {
-    let mut reader = Reader::new(bytes);
-    let bits = reader.u8()?;
-    Ok(Description {
-        leads: bits & LEADS != 0,
-        may_lead: bits & MAY_LEAD != 0,
-        lets_in: bits & LETS_IN != 0,
-        changes_catalog: bits & CHANGES_CATALOG != 0,
-        checks_access: bits & CHECKS_ACCESS != 0,
-        failure_domain: reader.u64()?,
-        weight: reader.u64()?,
-    })
+    /// Ignores the bytes that a later release appends.
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Description, Malformed> {
+        let mut reader = Reader::new(bytes);
+        let bits = reader.u8()?;
+        let has = |wanted: u8| bits & wanted == wanted;
+        Ok(Description {
+            leads: has(LEADS),
+            may_lead: has(MAY_LEAD),
+            lets_in: has(LETS_IN),
+            failure_domain: reader.u64()?,
+            weight: reader.u64()?,
+            release: match reader.is_empty() {
+                false => Release { major: reader.u32()?, minor: reader.u32()? },
+                true if has(SINCE_0_16) => Release::V0_16,
+                true if has(SINCE_0_14) => Release::V0_14,
+                true => Release::V0_1,
+            },
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// The bytes must match the drawing in docs/format.md.
+    const BYTES: &[u8] = b"\x3a\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0\x04\0\0\0";
+
+    /// The bytes must match docs/format.md.
     #[test]
     fn the_bytes_are_the_drawn_ones() {
-        let (leads, may_lead, lets_in) = (false, true, false);
         let described = Description {
-            checks_access: false,
-            leads,
-            may_lead,
-            lets_in,
-            changes_catalog: false,
+            leads: false,
+            may_lead: true,
+            lets_in: false,
             failure_domain: 2,
             weight: 3,
+            release: Release { major: 1, minor: 4 },
         };
-        let leader = Description {
-            leads: true,
-            may_lead: false,
-            lets_in: true,
-            changes_catalog: true,
-            ..described
-        };
-        assert_eq!(encode_description(leader)[0], 13);
-        assert_eq!(decode_description(&encode_description(leader)), Ok(leader));
-        let bytes = encode_description(described);
-        assert_eq!(bytes, &b"\x02\x02\0\0\0\0\0\0\0\x03\0\0\0\0\0\0\0"[..]);
-        assert_eq!(decode_description(&bytes), Ok(described));
-        assert!(decode_description(&bytes[1..]).is_err());
+        assert_eq!(described.encode(), BYTES);
+        assert_eq!(Description::decode(&[BYTES, b"later"].concat()), Ok(described));
+        assert!(Description::decode(&BYTES[..16]).is_err());
+
+        let leader = Description { leads: true, may_lead: false, lets_in: true, ..described };
+        assert_eq!(leader.encode()[0], 61);
+        assert_eq!(Description::decode(&leader.encode()), Ok(leader));
+    }
+
+    #[test]
+    fn a_member_without_a_release_is_judged_by_its_bits() {
+        for (bits, release) in [(7, Release::V0_1), (31, Release::V0_14), (63, Release::V0_16)] {
+            let described = Description::decode(&[&[bits], &BYTES[1..17]].concat());
+            assert_eq!(described.map(|it| it.release), Ok(release));
+        }
     }
 }

@@ -19,6 +19,7 @@ use std::time::Duration;
 use rusqlite::ffi;
 use tokio::time::Instant;
 
+use super::leader::handover::TRANSFER_MAX;
 use super::{Failure, Leader, Shared};
 use crate::raft::ChangeFailure;
 use crate::sqlite::SqlError;
@@ -153,8 +154,10 @@ impl DiskSpace {
         if self.leader.leading_term().is_err() || !self.is_majority(others.len()) {
             return Ok(());
         }
-        self.leader.transfer_to(others[0]).await?;
-        tracing::warn!(to = others[0], "this leader's disk is full: handed leadership over");
+        let to = self.leader.find_successor(&others, TRANSFER_MAX).await;
+        let to = to.map_err(ChangeFailure::Refused)?;
+        self.leader.transfer_to(to).await?;
+        tracing::warn!(to, "this leader's disk is full: handed leadership over");
         Ok(())
     }
 

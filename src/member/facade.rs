@@ -15,6 +15,7 @@ use super::description::Description;
 use super::executor::SqlExecutor;
 use super::health::builds::Builds;
 use super::health::diagnosis::{ClusterStatus, Diagnosis};
+use super::health::reach::Reach;
 use super::health::repair::Repair;
 use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
@@ -66,6 +67,7 @@ pub struct Member {
     diagnosis: Arc<Diagnosis>,
     repair: Arc<Repair>,
     stalls: Arc<Stalls>,
+    reach: Arc<Reach>,
     pub(crate) builds: Builds,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Runtime that serves the clients.
@@ -121,8 +123,14 @@ impl Member {
         );
         let membership = Membership::new(shared.clone(), leader.clone(), reads.clone());
         let stalls = Stalls::new(shared.clone(), leader.clone());
-        let diagnosis =
-            Diagnosis::new(shared.clone(), disk_space.clone(), membership.clone(), stalls.clone());
+        let reach = Reach::new(shared.clone(), leader.clone());
+        let diagnosis = Diagnosis::new(
+            shared.clone(),
+            disk_space.clone(),
+            membership.clone(),
+            stalls.clone(),
+            reach.clone(),
+        );
         let member = Arc::new(Member {
             repair: Repair::new(shared.clone(), leader.clone(), diagnosis.clone()),
             builds: Builds::new(shared.clone()),
@@ -135,6 +143,7 @@ impl Member {
             membership,
             diagnosis,
             stalls,
+            reach,
             tasks: Mutex::default(),
             clients: parts.clients,
             backup_permit: Semaphore::new(1),
@@ -157,9 +166,11 @@ impl Member {
         let reads = self.reads.clone();
         let waivers = tokio::spawn(async move { reads.waivers.run().await });
         let stalls = tokio::spawn(self.stalls.clone().run());
+        let quiet = tokio::spawn(self.network().quiet().alternate(self.core().clone()));
+        let reach = tokio::spawn(self.reach.clone().run());
         let tasks = [
             lead, proposer, outcomes, rounds, recovery, disk, repair, roles, diagnosis, cleaner,
-            waivers, stalls,
+            waivers, stalls, quiet, reach,
         ];
         self.tasks.lock().extend(tasks.map(|task| self.shared.catalog.node_end().watch(task)));
         let member = self.clone();
@@ -271,7 +282,6 @@ macro_rules! delegate {
 impl Member {
     delegate! { shared:
         pub(crate) async fn releases(&self, limit: Duration) -> Vec<(NodeId, Option<Release>)>;
-        pub(crate) async fn member_before(&self, needed: Release) -> Option<NodeId>;
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
         pub(crate) async fn progress(&self) -> Option<Progress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
@@ -398,6 +408,7 @@ impl Member {
         pub fn admits_clients(&self) -> bool;
         pub fn refusal_reason(&self) -> Option<String>;
         pub fn note_joined(&self, id: NodeId);
+        pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes;
     }
 
     /// Returns the reason why a rollout must not go on to the next member yet.
@@ -427,6 +438,11 @@ impl Member {
     delegate! { stalls:
         pub(crate) fn own_stall(&self) -> Option<String>;
         pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes;
+    }
+
+    delegate! { reach:
+        pub(crate) async fn answer_dial(&self, from: NodeId, body: &[u8])
+            -> Result<Bytes, PeerRefusal>;
     }
 
     delegate! { repair:

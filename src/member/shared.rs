@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::description::{Description, decode_description};
+use super::description::Description;
 use super::{Archiving, Concerns, DiskWatch, Failure, MemberOptions};
 use crate::metrics::Metrics;
 use crate::raft::Core;
@@ -64,7 +64,15 @@ impl Shared {
 
     pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description> {
         let asked = self.network.call(id, address, Question::Describe, Bytes::new(), ANSWER_MAX);
-        decode_description(&asked.await.ok()?).ok()
+        Description::decode(&asked.await.ok()?).ok()
+    }
+
+    /// Like [`Shared::describe`], but the member must accept a new connection.
+    pub(crate) async fn describe_anew(&self, id: NodeId) -> Option<Description> {
+        let at = self.network.present_address(id, &self.listed(id)?.address);
+        let asked =
+            self.network.call_address(id, &at, Question::Describe, Bytes::new(), ANSWER_MAX);
+        Description::decode(&asked.await.ok()?).ok()
     }
 
     /// Returns the state of this member's log. `None` when consensus has ended.

@@ -322,6 +322,8 @@ impl Hooks {
             }
             Inquiry::Abstention => Ok(member.answer_abstention(from).into()),
             Inquiry::Disk => Ok(member.answer_disk(from, body).await),
+            Inquiry::Dial => member.answer_dial(from, body).await,
+            Inquiry::Promotion => Ok(member.answer_promotion(from).await),
             // Such a node may have promised more than its log says.
             Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
                 Err(PeerRefusal::new("this node has lost data"))

@@ -46,7 +46,9 @@ use crate::raft::names::{Lookup, NamedDial, Names};
 use crate::raft::network::Network;
 use crate::raft::peers::PeerHandler;
 use crate::raft::{Core, Raft};
-use crate::server::{self, ConnectionContext, Listener, Listeners, SessionRecords, Sockets};
+use crate::server::{
+    self, ConnectionContext, Listener, Listeners, OwnName, SessionRecords, Sockets,
+};
 use crate::sqlite::TempSpace;
 use crate::tls::{Tls, marks};
 use quire_base::threads::{Threads, enter_consensus};
@@ -290,7 +292,7 @@ impl Node {
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
         let identity = Identity::new(stored.id, stored.cluster_id());
-        if let Some(names) = names {
+        if let Some(names) = names.clone() {
             identity.set_names(names);
         }
         identity.promises().keep(log.clone());
@@ -414,8 +416,11 @@ impl Node {
         let control_dir = has_directory.then_some(&config.data_dir).or(of_host);
         let bound = control_dir.and_then(|dir| security::bind_control(dir));
         let (control_listener, control) = bound.unzip();
+        // Only a listener that the node has bound itself may move.
+        let at = security::widened_address(&config).unwrap_or(config.listens_at());
+        let name = OwnName::watch(at, names.filter(|_| has_directory));
         let listeners =
-            Listeners { public: listener, in_process: arriving, control: control_listener };
+            Listeners { public: listener, name, in_process: arriving, control: control_listener };
         let serving = tokio::spawn(server::serve(listeners, context, stopping.subscribe()));
         if !crate::sqlite::preupdate::IS_BUILT_IN {
             tracing::warn!(

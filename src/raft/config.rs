@@ -118,9 +118,8 @@ pub(crate) fn raft_config(timeouts: &RaftTimeouts) -> Result<Config, ConfigError
         // Stops openraft from purging by the number of entries. This node purges by bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
 
-        // Turns off openraft's quorum probe. When no quorum answers, the probe stops the leader's
-        // heartbeats to force an election. That would also happen when the followers are healthy
-        // and only wait for their disks.
+        // Turns off openraft's quorum probe, which stops the heartbeats at each lapse of the lease.
+        // That also happens in a healthy cluster. `super::quiet` waits until the leader is cut off.
         quorum_loss_probe_interval: None,
 
         // These counts can be high, because a request carries the entries of one read of the log,

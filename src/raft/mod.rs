@@ -10,6 +10,7 @@
 //! | `config` | openraft's settings and its timing |
 //! | `campaigns` | lets a campaign finish before the next one begins |
 //! | `contact` | when a lease has lapsed, and when a node is cut off |
+//! | `quiet` | a leader without a quorum lets the others elect |
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
 //! | [`promises`] | promises of members, and silent members |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
@@ -34,6 +35,7 @@ pub(crate) mod lease;
 pub(crate) mod log_store;
 pub mod machine;
 pub mod promises;
+mod quiet;
 pub mod runtime;
 pub(crate) mod snapshot;
 mod transport;

@@ -22,4 +22,5 @@ pub use http::relay::attempt::rewrite_attempt;
 pub(crate) use net::listen::Callers;
 pub use net::listen::Listener;
 pub(crate) use net::listen::{Listeners, serve};
+pub(crate) use net::own_name::OwnName;
 pub(crate) use net::sockets::Sockets;

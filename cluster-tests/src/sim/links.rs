@@ -56,6 +56,12 @@ impl Silence {
         Silence { kind, host: host(number), others }
     }
 
+    /// Cuts only the link between two places.
+    pub fn between(sim: &Sim<'_>, a: NodeId, b: NodeId) -> Silence {
+        sim.hold(host(a), host(b));
+        Silence { kind: Kind::CutOff, host: host(a), others: vec![host(b)] }
+    }
+
     /// Call this before each step. It delivers what the cut spares, without latency.
     pub fn let_pass(&self, sim: &Sim<'_>) {
         let silenced = sim.lookup(self.host.as_str());

@@ -101,6 +101,7 @@ pub struct Place {
     has_name_server: Cell<bool>,
     timeouts: RefCell<Option<Timeouts>>,
     is_vacant: Cell<bool>,
+    is_undialable: Rc<Cell<bool>>,
     trace: Rc<Trace>,
 }
 
@@ -140,6 +141,7 @@ impl Place {
             has_name_server: Cell::new(false),
             timeouts: RefCell::default(),
             is_vacant: Cell::new(false),
+            is_undialable: Rc::default(),
             trace: trace.clone(),
         })
     }
@@ -306,6 +308,11 @@ impl Place {
         self.is_vacant.set(is_vacant);
     }
 
+    /// While this is set, new connections get no answer. Old ones stay, as behind a firewall.
+    pub fn set_undialable(&self, is_undialable: bool) {
+        self.is_undialable.set(is_undialable);
+    }
+
     pub fn set_clock_off(&self, seconds: i64) {
         self.off.store(seconds, Ordering::Relaxed);
     }
@@ -377,7 +384,7 @@ impl Place {
         self.stopping.set(false);
         let delayed = Delayed(self.delays.subscribe());
         let on = Surroundings {
-            listener: listen().await?,
+            listener: listen(self.is_undialable.clone()).await?,
             dialer: Arc::new(delayed.clone()),
             disk: Arc::new(self.disk()),
             env: Env {
@@ -435,11 +442,17 @@ impl Place {
     }
 }
 
-async fn listen() -> io::Result<Listener> {
+async fn listen(is_undialable: Rc<Cell<bool>>) -> io::Result<Listener> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;
     let (sender, receiver) = mpsc::channel(BACKLOG);
     tokio::task::spawn_local(async move {
-        while let Ok((stream, _)) = listener.accept().await {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            if is_undialable.get() {
+                let ignore =
+                    async move { tokio::io::copy(&mut stream, &mut tokio::io::sink()).await };
+                tokio::task::spawn_local(ignore);
+                continue;
+            }
             let stream: Box<dyn Stream> = Box::new(stream);
             if sender.send(stream).await.is_err() {
                 return;

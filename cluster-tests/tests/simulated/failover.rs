@@ -77,6 +77,20 @@ fn writes_resume_after_a_one_way_cut() -> Result<()> {
     play(&[Story::Deaf, Story::Mute], &[Setting::Near, Setting::Far])
 }
 
+/// A leader without a quorum lets the others elect, but does not stay silent. Writes resume within
+/// 10 s whenever a majority can all talk to each other.
+#[test]
+fn writes_resume_after_a_partial_cut() -> Result<()> {
+    let stories = [Story::ShorterLog, Story::Bridge, Story::Partial];
+    play(size(&stories[..2], &stories, &stories), size(&PROMISED[..1], &PROMISED[..3], &PROMISED))
+}
+
+/// A leader that nobody can dial says so, and hands over for good.
+#[test]
+fn an_undialable_leader_hands_over() -> Result<()> {
+    play(&[Story::Undialable], size(&PROMISED[..1], &PROMISED[..3], &PROMISED))
+}
+
 /// All members lose power. They must elect a leader again, and keep each acknowledged write.
 #[test]
 #[ignore = "long"]
@@ -113,10 +127,10 @@ fn a_very_slow_cluster_elects_at_last() -> Result<()> {
     play(&LOSSES, &[Setting::Farther, Setting::VeryFar, Setting::VerySlowSyncs])
 }
 
-/// A leader without a quorum stops naming itself after about 2 s. If the cut heals before an
-/// election, it serves again.
+/// A leader without a quorum stops naming itself after about 2 s. If its links heal before an
+/// election, writes resume.
 #[test]
-fn a_leader_serves_again_after_a_cut() -> Result<()> {
+fn writes_resume_after_a_healed_cut() -> Result<()> {
     play(&[Story::Healed], size(&PROMISED[..1], &PROMISED[..], &PROMISED[..]))
 }
 

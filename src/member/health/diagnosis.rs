@@ -1,14 +1,13 @@
 //! Reasons why there is no leader, for clients and for this node's log.
 //!
 //! If a follower hears no leader, or a leader hears no quorum, the node pings all other members
-//! once a second. So does a follower that gets such pings from its leader. This module keeps the
-//! results of these pings. At all other times it sends no pings.
+//! once a second. So does a follower that gets such pings from its leader. At all other times this
+//! module sends no pings.
 //!
 //! *Invariant*: this module only reports, and never acts on the cluster. A reason is logged only
 //! when it changes.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,17 +16,16 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
 use super::commits::CommitWatch;
+use super::contacts::{Contact, Contacts, STALLED};
+use super::lag::Lag;
+use super::reach::Reach;
 use super::stalls::Stalls;
 use crate::member::membership::Membership;
 use crate::member::reads::Reads;
 use crate::member::{DiskSpace, Shared};
 use crate::raft::CoreView;
-use crate::raft::calls::CallError;
-use crate::raft::connection::ConnectError;
-use crate::raft::messages::Inquiry;
 use crate::raft::trust::Certainty;
 use quire_base::phrases::NO_LEADER;
-use quire_base::quorum::Reachability;
 use quire_base::{Freshness, MemberInfo, NodeId, Role, limits, quorum};
 
 /// Shortest time without a leader or a quorum before the diagnosis starts. At about this time, the
@@ -40,70 +38,22 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// Interval between pings of the members.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 
-/// Time limit of an answer. A new connection to a distant member takes several round trips.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
-
-/// Time for which a ping of the leader shows that it hears no quorum. The next one comes sooner.
-const DOUBT_LASTS: Duration = Duration::from_secs(4);
-
-/// A follower is not healthy if its copy is older than this: see [`CopyAge`].
-const BEHIND_MAX: Duration = Duration::from_secs(5);
-
 /// Longest wait of a rollout's probe for the leader's last commit.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
-
-/// Why a member cannot store a vote.
-const STALLED: &str = "has a stalled disk";
-
-/// Age of this node's copy of the data: how far it lags behind the cluster's commits. The lag is
-/// measured in time and not in log entries, because entries differ in size.
-#[derive(Debug, Default)]
-struct CopyAge {
-    /// A log index that is committed but not applied here yet, and the time when this node first
-    /// noted that index.
-    awaited: Option<(u64, Instant)>,
-    /// Everything that was known to be committed at this time is applied on this node. The age of
-    /// the copy counts from this time.
-    level_at: Option<Instant>,
-}
-
-impl CopyAge {
-    /// Notes the current applied and committed log indices. Returns true if the copy is older than
-    /// [`BEHIND_MAX`], or has never caught up.
-    fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
-        if applied >= committed {
-            *self = CopyAge { awaited: None, level_at: Some(now) };
-            return false;
-        }
-        if let Some((_, at)) = self.awaited.take_if(|(index, _)| *index <= applied) {
-            self.level_at = Some(at);
-        }
-        self.awaited.get_or_insert((committed, now));
-        self.level_at.is_none_or(|at| now - at > BEHIND_MAX)
-    }
-}
-
-#[derive(Clone, Debug)]
-struct Contact {
-    answered: Option<Instant>,
-    /// Error of the last ping of the member, if that ping failed.
-    trouble: Option<String>,
-}
 
 pub(crate) struct Diagnosis {
     shared: Arc<Shared>,
     disk_space: Arc<DiskSpace>,
     membership: Arc<Membership>,
     stalls: Arc<Stalls>,
+    reach: Arc<Reach>,
     /// Last leader that this node heard, and when.
     heard: Mutex<Option<(NodeId, Instant)>>,
-    contacts: Mutex<BTreeMap<NodeId, Contact>>,
-    copy_age: Mutex<CopyAge>,
+    contacts: Contacts,
+    lag: Lag,
     commits: CommitWatch,
-    /// Time of the last ping by this node's leader.
-    leader_asked: Mutex<Option<Instant>>,
-    /// Set while this node hears a leader, but neither of them reaches a majority.
-    is_in_minority: AtomicBool,
+    /// The leader that has shown by a ping that it hears no quorum, until it says that it has one.
+    doubted: Mutex<Option<NodeId>>,
     began: Instant,
     /// Result of the last check for a leader. It spares each request a check of its own.
     was_leaderless: AtomicBool,
@@ -148,18 +98,19 @@ impl Diagnosis {
         disk_space: Arc<DiskSpace>,
         membership: Arc<Membership>,
         stalls: Arc<Stalls>,
+        reach: Arc<Reach>,
     ) -> Arc<Diagnosis> {
         Arc::new(Diagnosis {
             commits: CommitWatch::new(shared.clone()),
+            contacts: Contacts::new(shared.clone()),
+            lag: Lag::new(shared.clone()),
             shared,
             disk_space,
             membership,
             stalls,
+            reach,
             heard: Mutex::default(),
-            contacts: Mutex::default(),
-            copy_age: Mutex::default(),
-            leader_asked: Mutex::default(),
-            is_in_minority: AtomicBool::new(false),
+            doubted: Mutex::default(),
             began: Instant::now(),
             was_leaderless: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
@@ -177,8 +128,7 @@ impl Diagnosis {
         let mut is_founding = is_new && self.shared.config.bootstrap;
         loop {
             look.tick().await;
-            // Called only for its side effect: it updates `copy_age`.
-            self.entries_behind();
+            self.lag.check();
             self.commits.check().await;
             let view = self.shared.core.view();
             is_founding &= !view.leads && view.members.len() <= 1;
@@ -192,15 +142,15 @@ impl Diagnosis {
                     let leader = self.status().leader;
                     tracing::info!(node, term = view.term, leader, "there is a leader");
                 }
-                self.check_majority(&view).await;
+                self.check_doubt(&view).await;
                 last_led = Instant::now();
                 continue;
             }
-            self.ask_around(&view).await;
+            self.contacts.ask_around(&view).await;
             let why = self.why(&view);
             // An election or a join between distant members takes seconds.
-            let may_succeed =
-                self.reaches_majority(&view) || !view.members.iter().any(|it| it.id == node);
+            let may_succeed = self.contacts.reaches_majority(&view)
+                || !view.members.iter().any(|it| it.id == node);
             let is_early = may_succeed && last_led.elapsed() < quorum::ELECTION_PATIENCE;
             let is_news = !is_early && logged.as_ref() != Some(&why);
             // Checks again, because a leader may have been elected during the pings.
@@ -212,22 +162,20 @@ impl Diagnosis {
         }
     }
 
-    /// A leader without a quorum still sends heartbeats. Its followers learn of the outage only by
-    /// its pings, and then count the voters themselves.
-    async fn check_majority(&self, view: &CoreView) {
-        let has_doubt = self.leader_asked.lock().is_some_and(|at| at.elapsed() < DOUBT_LASTS);
-        let mut is_in_minority = false;
-        if has_doubt && !view.leads {
-            self.ask_around(view).await;
-            is_in_minority = !self.reaches_majority(view);
+    /// A leader without a quorum still sends heartbeats at times. Its followers learn of the outage
+    /// only by its pings, and then count the voters themselves.
+    async fn check_doubt(&self, view: &CoreView) {
+        let Some(leader) = self.doubted_leader(view) else { return *self.doubted.lock() = None };
+        match self.shared.describe(leader).await {
+            (_, Some(said)) if said.leads => *self.doubted.lock() = None,
+            _ => self.contacts.ask_around(view).await,
         }
-        self.is_in_minority.store(is_in_minority, Ordering::Relaxed);
     }
 
-    fn reaches_majority(&self, view: &CoreView) -> bool {
-        let voters = self.voices(view);
-        let answering = voters.iter().filter(|(_, voice)| *voice == Reachability::Answers);
-        answering.count() >= quorum::votes_needed(voters.len())
+    /// Returns the leader that this node follows, if that leader has no quorum.
+    fn doubted_leader(&self, view: &CoreView) -> Option<NodeId> {
+        let (followed, _) = self.heard.lock().filter(|_| !view.leads)?;
+        self.doubted.lock().filter(|doubted| *doubted == followed)
     }
 
     /// True if this node knows that the cluster's writes fail or hang, although it may have a
@@ -244,6 +192,7 @@ impl Diagnosis {
             .commits
             .why_no_commits()
             .or_else(|| self.stalls.own_stall())
+            .or_else(|| self.reach.why_undialable())
             .or_else(|| self.why_no_clients())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full());
@@ -292,17 +241,15 @@ impl Diagnosis {
             Some((leader, at)) => (Some(leader), Some(at.elapsed())),
             None => (None, None),
         };
-        let is_in_minority = !view.leads && self.is_in_minority.load(Ordering::Relaxed);
-        let lacks_leader = is_in_minority || self.is_leaderless(&view);
+        let lacks_leader = self.doubted_leader(&view).is_some() || self.is_leaderless(&view);
         let why = (self.speaks() && lacks_leader).then(|| self.why(&view));
-        let wrong = self.what_is_wrong();
+        let just_started = || self.lag.why_just_started().filter(|_| why.is_none());
+        let wrong = self.what_is_wrong().or_else(just_started);
         let lags = if view.leads { self.shared.core.lags() } else { BTreeMap::new() };
-        let contacts = self.contacts.lock();
         let member = |MemberInfo { id, address, role }| {
-            let contact = contacts.get(&id);
-            let answered = contact.and_then(|contact| contact.answered).map(|at| at.elapsed());
+            let Contact { answered, trouble } = self.contacts.of(id);
+            let answered = answered.map(|at| at.elapsed());
             let answered = if id == self.shared.id { Some(Duration::ZERO) } else { answered };
-            let trouble = contact.and_then(|contact| contact.trouble.clone());
             let is_level = id == self.shared.id && !self.shared.disk_watch.is_stalled();
             let behind = if is_level { Some(0) } else { lags.get(&id).copied() };
             let room_bytes = match id == self.shared.id {
@@ -324,11 +271,11 @@ impl Diagnosis {
         self.abstention().is_empty()
     }
 
-    /// Answers [`Inquiry::Abstention`].
+    /// Answers `Inquiry::Abstention`.
     pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
         let heard = *self.heard.lock();
-        if heard.is_some_and(|(leader, at)| leader == from && at.elapsed() < SILENCE_MIN) {
-            *self.leader_asked.lock() = Some(Instant::now());
+        if heard.is_some_and(|(leader, _)| leader == from) {
+            *self.doubted.lock() = Some(from);
         }
         if self.shared.disk_watch.is_stalled() { STALLED } else { self.abstention() }
     }
@@ -356,17 +303,21 @@ impl Diagnosis {
             .or_else(|| self.status().why)
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients().filter(|_| !self.membership.waits_for_others()))
+            .or_else(|| self.reach.why_undialable())
+            .or_else(|| self.reach.why_no_way_to_leader())
             .or_else(|| self.what_is_damaged())
-            .or_else(|| self.what_is_missing());
+            .or_else(|| self.lag.what_is_missing());
         if known.is_some() {
             return known;
         }
 
         // Those reasons allow for short delays. The check of a linearizable read allows for none.
-        match timeout(CATCH_UP_MAX, reads.check_level(Freshness::default())).await {
-            Ok(Ok(())) => None,
-            _ => Some("no leader has confirmed that it has caught up".to_owned()),
-        }
+        let confirmed = timeout(CATCH_UP_MAX, reads.check_level(Freshness::default())).await;
+        let (Ok(Ok(())), Some(level_for)) = (confirmed, self.lag.check()) else {
+            return Some("no leader has confirmed that it has caught up".to_owned());
+        };
+        let waits = self.membership.waits_for_promotion(level_for).await;
+        waits.then(|| "a change of its role or of the voters is under way".to_owned())
     }
 
     pub(crate) fn why_no_restarts(&self) -> Option<String> {
@@ -389,14 +340,20 @@ impl Diagnosis {
     fn what_is_wrong(&self) -> Option<String> {
         self.stalls
             .own_stall()
-            .or_else(|| self.why_out_of_service())
+            .or_else(|| self.why_unfit())
+            .or_else(|| self.reach.why_undialable())
             .or_else(|| self.stalls.why_no_majority())
             .or_else(|| self.commits.why_no_commits())
     }
 
     /// Returns the reason why clients should use another node, other than a missing leader. If most
-    /// disks hang, no node is better than this one, and it can still answer reads.
+    /// disks hang, no node is better than this one, and it can still answer reads. Nor is any better
+    /// than a leader that the others cannot dial.
     pub(crate) fn why_out_of_service(&self) -> Option<String> {
+        self.why_unfit().or_else(|| self.lag.why_just_started())
+    }
+
+    fn why_unfit(&self) -> Option<String> {
         self.stalls
             .why_out_of_service()
             .or_else(|| self.why_no_vote())
@@ -405,7 +362,8 @@ impl Diagnosis {
             .or_else(|| self.what_is_full())
             // A full disk also makes checkpoints fail, and is the more useful reason.
             .or_else(|| self.shared.concerns.failure())
-            .or_else(|| self.what_is_missing())
+            .or_else(|| self.lag.what_is_missing())
+            .or_else(|| self.reach.why_no_way_to_leader())
     }
 
     fn what_is_full(&self) -> Option<String> {
@@ -413,33 +371,6 @@ impl Diagnosis {
             return Some("its disk is full up to the reserve: free some space".to_owned());
         }
         self.disk_space.check_writable().err().map(|why| format!("it refuses writes: {why}"))
-    }
-
-    fn what_is_missing(&self) -> Option<String> {
-        let catalog = &self.shared.catalog;
-        let failure = catalog.incoming_failure(self.shared.core.applied_index());
-        if let Some(progress) = catalog.incoming_progress() {
-            let earlier = failure.map(|why| format!("; the attempt before failed: {why}"));
-            return Some(format!(
-                "its copy is behind: it receives a snapshot, and has {} of {} pages{}",
-                progress.pages,
-                progress.pages_total,
-                earlier.unwrap_or_default()
-            ));
-        }
-        let entries = self.entries_behind()?;
-        Some(match failure {
-            Some(why) => format!("its copy is behind, and it cannot receive a snapshot: {why}"),
-            None => format!("its copy is behind: it lacks {entries} log entries, and catches up"),
-        })
-    }
-
-    /// Returns the number of committed entries that this node lacks, if its copy is too old.
-    fn entries_behind(&self) -> Option<u64> {
-        let (applied, committed) =
-            (self.shared.core.applied_index().unwrap_or(0), self.shared.core.committed_index()?);
-        let is_too_old = self.copy_age.lock().is_too_old(applied, committed, Instant::now());
-        is_too_old.then(|| committed - applied)
     }
 
     fn what_is_damaged(&self) -> Option<String> {
@@ -478,119 +409,14 @@ impl Diagnosis {
                 "{NO_LEADER} is known here: this node cannot follow one while its disk is stalled"
             );
         }
-        let voters = self.voices(view);
+        let voters = self.contacts.voices(view);
         if voters.is_empty() {
             return format!("{NO_LEADER}: this node belongs to no cluster yet");
         }
         quorum::no_leader(&voters, true)
     }
-
-    /// Returns the address of each voter, with the result of its last ping.
-    fn voices(&self, view: &CoreView) -> Vec<(String, Reachability)> {
-        let is_stalled = self.shared.disk_watch.is_stalled();
-        let contacts = self.contacts.lock();
-        let voice = |id: &NodeId| match contacts.get(id) {
-            _ if *id == self.shared.id && is_stalled => Reachability::Silent(STALLED.to_owned()),
-            _ if *id == self.shared.id => Reachability::Answers,
-            Some(Contact { trouble: Some(trouble), .. }) => Reachability::Silent(trouble.clone()),
-            Some(Contact { answered: Some(_), .. }) => Reachability::Answers,
-            _ => Reachability::Silent("was not asked yet".to_owned()),
-        };
-        let voters = view.members.iter().filter(|member| member.votes());
-        voters.map(|member| (member.address.clone(), voice(&member.id))).collect()
-    }
-
-    /// Adds to the description of a failed ping that the member's name does not resolve.
-    fn with_lookup(&self, how: String, address: &str) -> String {
-        match self.shared.network.identity().name_failure(address) {
-            Some(failure) if !how.contains(&failure.why) => format!("{how} ({failure})"),
-            _ => how,
-        }
-    }
-
-    /// Pings all other members at once, and stores the results.
-    async fn ask_around(&self, view: &CoreView) {
-        let others = view.members.iter().filter(|member| member.id != self.shared.id);
-        let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            match self.shared.network.inquire(*id, address, Inquiry::Abstention, ANSWER_MAX).await {
-                Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
-                answer => (*id, trouble(answer.err()).map(|how| self.with_lookup(how, address))),
-            }
-        });
-        let answers = futures::future::join_all(ask).await;
-        let mut contacts = self.contacts.lock();
-        // Forgets the members that were removed from the cluster.
-        contacts.retain(|id, _| view.members.iter().any(|member| member.id == *id));
-        for (id, trouble) in answers {
-            let answered = match trouble {
-                None => Some(Instant::now()),
-                Some(_) => contacts.get(&id).and_then(|contact| contact.answered),
-            };
-            contacts.insert(id, Contact { answered, trouble });
-        }
-    }
-}
-
-/// Describes the error of a ping. Returns `None` if the member answered, even with a refusal.
-fn trouble(error: Option<CallError>) -> Option<String> {
-    let error = match error? {
-        CallError::Refused(_) => return None,
-        CallError::Late | CallError::Lost => return Some("does not answer".to_owned()),
-        CallError::Unreachable(error) => error,
-    };
-    Some(match &*error {
-        ConnectError::Unreachable { error, .. } => match error.kind() {
-            ErrorKind::ConnectionRefused => "refused the connection".to_owned(),
-            ErrorKind::TimedOut => "does not answer".to_owned(),
-            _ => format!("cannot be reached ({error})"),
-        },
-        error => format!("cannot be reached ({error})"),
-    })
 }
 
 fn has_one_voter(view: &CoreView) -> bool {
     view.members.iter().filter(|member| member.votes()).count() <= 1
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::raft::messages::PeerRefusal;
-
-    #[test]
-    fn what_an_error_says_of_a_member() {
-        let unreachable = |error: std::io::Error| {
-            let address = "a:1".to_owned();
-            Some(CallError::Unreachable(ConnectError::Unreachable { address, error }.into()))
-        };
-        let refused = ConnectError::Refused { address: "a:1".into(), reason: "wrong".into() };
-        let cases = [
-            (None, None),
-            (Some(CallError::Refused(PeerRefusal::new("asked for something unknown"))), None),
-            (Some(CallError::Late), Some("does not answer")),
-            (unreachable(ErrorKind::ConnectionRefused.into()), Some("refused the connection")),
-            (unreachable(ErrorKind::TimedOut.into()), Some("does not answer")),
-            (
-                Some(CallError::Unreachable(refused.into())),
-                Some("cannot be reached (a:1 refused: wrong)"),
-            ),
-        ];
-        for (error, expected) in cases {
-            assert_eq!(trouble(error).as_deref(), expected);
-        }
-    }
-
-    /// A follower that is far behind must not say that it is healthy.
-    #[test]
-    fn a_copy_is_judged_by_its_age() {
-        let (mut age, start) = (CopyAge::default(), Instant::now());
-        let mut is_too_old = |applied, committed, seconds| {
-            age.is_too_old(applied, committed, start + Duration::from_secs(seconds))
-        };
-        assert!(is_too_old(10, 1000, 0), "it has just started");
-        assert!(is_too_old(1000, 3000, 20), "it has what was committed 20 s ago");
-        assert!(!is_too_old(3000, 9000, 21), "under load it always lacks some entries");
-        assert!(is_too_old(3000, 9000, 30));
-        assert!(!is_too_old(9000, 9000, 90));
-    }
 }

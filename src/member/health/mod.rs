@@ -1,9 +1,21 @@
-//! Faults of this member and its peers. `diagnosis` says why the member does not serve, and `commits`
-//! why a leader commits nothing. `repair` restores a damaged copy, `stalls` acts on disks that hang,
-//! and `builds` tracks the members that cannot record changes.
+//! Faults of this member and its peers.
+//!
+//! | module | content |
+//! |---|---|
+//! | `diagnosis` | why the member does not serve |
+//! | `contacts` | what the other members answer to pings |
+//! | `commits` | why a leader commits nothing |
+//! | `lag` | how far the copy is behind |
+//! | `reach` | acts if the others cannot dial this member |
+//! | `stalls` | acts on disks that hang |
+//! | `repair` | restores a damaged copy |
+//! | `builds` | tracks the members that cannot record changes |
 
 pub(super) mod builds;
 mod commits;
+mod contacts;
 pub(crate) mod diagnosis;
+mod lag;
+pub(super) mod reach;
 pub(super) mod repair;
 pub(super) mod stalls;

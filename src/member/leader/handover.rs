@@ -131,9 +131,9 @@ impl Leader {
     }
 
     /// Asks a member for its description. It may lead only if its disk passes a test now: an idle
-    /// member notices a stall late.
+    /// member notices a stall late. It must also answer on a new connection, as clients need one.
     async fn examine(&self, id: NodeId) -> (NodeId, Option<Description>) {
-        let described = async { self.shared.describe(id).await.1.ok_or(()) };
+        let described = async { self.shared.describe_anew(id).await.ok_or(()) };
         let disk = async { Ok(self.shared.ask_about_disk(id).await) };
         let Ok((mut description, disk)) = try_join(described, disk).await else {
             return (id, None);

@@ -8,9 +8,11 @@
 //!
 //! *Invariant*: only the node's schema gate shuts a member.
 
+use std::time::Duration;
+
 use super::Membership;
 use crate::member::description::Description;
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, NodeId};
 
 const REPLACED: &str =
     "Database is not ready yet: it was replaced, and its schema is being checked";
@@ -78,7 +80,10 @@ impl Membership {
         let serves = |(id, answer): (_, Option<Description>)| {
             answer.filter(|said| said.may_lead && said.lets_in).map(|_| id)
         };
-        let Some(to) = answers.into_iter().find_map(serves) else { return false };
+        let serving: Vec<NodeId> = answers.into_iter().filter_map(serves).collect();
+        let Ok(to) = self.leader.find_successor(&serving, Duration::ZERO).await else {
+            return false;
+        };
         let node = self.shared.id;
         let handed = self.leader.transfer_to(to).await;
         match &handed {

@@ -161,8 +161,12 @@ impl Membership {
         // removal. In the other cases the task below gives the vote back.
         if known.votes() && (!self.shared.options.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.shared.core.clone(), known.id);
+            let owed_votes = self.owed_votes.clone();
+            owed_votes.lock().insert(id);
             tokio::spawn(async move {
-                if let Err(failure) = core.assign(id, Role::Voter, ChangeTurn::Wait).await {
+                let assigned = core.assign(id, Role::Voter, ChangeTurn::Wait).await;
+                owed_votes.lock().remove(&id);
+                if let Err(failure) = assigned {
                     let what = "a member did not get its vote back: make it a voter with `quire \
                                 cluster assign`";
                     tracing::warn!(node = id, why = %failure, "{what}");

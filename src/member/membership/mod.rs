@@ -1,10 +1,11 @@
 //! Members of the cluster and their roles, and this member's standing among them. `changes` and
 //! `join` serve requests. `roles` chooses automatic changes, and `role_manager` makes them.
-//! `admission` says if this member accepts clients.
+//! `promotion` foretells them, and `admission` says if this member accepts clients.
 
 mod admission;
 mod changes;
 mod join;
+mod promotion;
 mod role_manager;
 pub(crate) mod roles;
 
@@ -15,8 +16,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 
-use super::description::{Description, encode_own_description};
-use super::{Failure, Leader, Reads, Shared};
+use super::description::Description;
+use super::{Failure, Leader, Reads, Release, Shared};
 use quire_base::NodeId;
 use role_manager::Candidates;
 
@@ -37,6 +38,8 @@ pub(crate) struct Membership {
     leaving: tokio::sync::RwLock<()>,
     /// The members that a client has added here, until they have asked and got their answer.
     untold: Mutex<BTreeSet<NodeId>>,
+    /// The members whose vote this leader has taken, and gives back without the role manager.
+    owed_votes: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
 impl Membership {
@@ -52,6 +55,7 @@ impl Membership {
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
             untold: Mutex::default(),
+            owed_votes: Arc::default(),
         })
     }
 
@@ -61,10 +65,9 @@ impl Membership {
             may_lead: self.leader.may_lead(),
             // A successor with a shut gate must not hand leadership back to a leaving member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
-            changes_catalog: true,
-            checks_access: true,
             failure_domain: self.shared.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
+            release: Release::OWN,
         }
     }
 
@@ -103,7 +106,7 @@ impl Membership {
     /// send an empty body.
     pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.shared.network.promises().take_in(self.shared.id, promises);
-        encode_own_description(self.description())
+        self.description().encode()
     }
 
     /// Answers `Question::Ping` with `run`, a random number that this node chose at its start.

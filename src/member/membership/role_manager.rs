@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 
 use super::Membership;
 use super::roles::{MemberState, Next, next_change, successor_of};
-use crate::member::description::{Description, decode_description};
+use crate::member::description::Description;
 use crate::member::{Concern, RoleOptions, Shared};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, ChangeTurn};
@@ -289,7 +289,7 @@ impl Membership {
 
     /// Returns what [`next_change`] needs to know about each member. Asks the members that are
     /// reachable for their descriptions.
-    async fn survey(&self, led_for: Duration) -> Vec<MemberState> {
+    pub(super) async fn survey(&self, led_for: Duration) -> Vec<MemberState> {
         let (silences, lags) = (self.shared.core.silences(), self.shared.core.lags());
         // Takes the members from the Raft core, because the list in `Leadership` is updated
         // later and may be out of date.
@@ -339,7 +339,7 @@ impl Membership {
             let (id, address, said) = (member.id, &member.address, promises.clone());
             let asked =
                 self.shared.network.call(id, address, Question::Describe, said, CHECK_EVERY);
-            Some((id, Placement::of(&decode_description(&asked.await.ok()?).ok()?)))
+            Some((id, Placement::of(&Description::decode(&asked.await.ok()?).ok()?)))
         };
         let asked = members.iter().filter(|member| answers(&member.id)).map(one);
         let mut all: BTreeMap<_, _> =

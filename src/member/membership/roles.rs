@@ -81,6 +81,44 @@ pub(crate) fn next_change(
     demoted.map(|member| Next::Assign(member.id, Role::Spare))
 }
 
+impl Next {
+    fn apply(self, members: &mut [MemberState]) {
+        for member in members {
+            member.role = match self {
+                Next::Assign(id, role) if id == member.id => role,
+                Next::Swap(old, _) if old == member.id => Role::Spare,
+                Next::Swap(_, new) if new == member.id => Role::Voter,
+                _ => member.role,
+            };
+        }
+    }
+}
+
+/// True if one of the next changes promotes `id`, as soon as that member is ready.
+pub(crate) fn is_promoted(
+    id: NodeId,
+    leader: NodeId,
+    mut members: Vec<MemberState>,
+    targets: Targets,
+) -> bool {
+    for member in members.iter_mut().filter(|member| member.id == id) {
+        (member.online, member.ready) = (true, true);
+    }
+    // Each member changes its role at most twice.
+    for _ in 0..2 * members.len() {
+        match next_change(leader, &members, targets) {
+            Some(Next::Swap(_, new) | Next::Assign(new, Role::Voter | Role::Standby))
+                if new == id =>
+            {
+                return true;
+            }
+            Some(next) => next.apply(&mut members),
+            None => break,
+        }
+    }
+    false
+}
+
 /// Returns the best member to vote instead of `leaver`, which is about to stop. Without such a
 /// member `leaver` keeps its vote: otherwise a write would be on fewer disks.
 pub(crate) fn successor_of(leaver: NodeId, members: &[MemberState]) -> Option<NodeId> {
@@ -184,6 +222,16 @@ mod tests {
 
     fn next(text: &str) -> Option<Next> {
         next_change(1, &members(text), TARGETS)
+    }
+
+    #[test]
+    fn a_member_knows_of_its_promotion_before_it_is_ready() {
+        let targets = Targets { voters: 3, standbys: 0 };
+        let cases = [("VVn", true), ("V-n", true), ("VVvn", true), ("Vn", false), ("VVVn", false)];
+        for (text, expected) in cases {
+            let last = text.len() as NodeId;
+            assert_eq!(is_promoted(last, 1, members(text), targets), expected, "{text}");
+        }
     }
 
     /// Makes all changes in turn, and returns the members' final roles.

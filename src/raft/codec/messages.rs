@@ -223,12 +223,18 @@ pub(crate) enum Inquiry {
     Archive = 59,
     /// Reports the state of the sender's disk. The receiver tests its own, and answers the same.
     Disk = 62,
+    /// Asks the receiver to open a new connection to a member. The body is that member's id. The
+    /// answer is a text that says how it failed, and is empty after a success.
+    Dial = 63,
+    /// Asks the leader if it is about to promote the sender. The answer is a byte: 1 if it is.
+    Promotion = 64,
 }
 
 impl Inquiry {
     pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
         use Inquiry::*;
-        let all = [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive, Disk];
+        let all =
+            [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive, Disk, Dial, Promotion];
         all.into_iter().find(|inquiry| *inquiry as u8 == number)
     }
 }

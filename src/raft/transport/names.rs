@@ -168,6 +168,15 @@ impl Names {
         self.name(address)?.addresses().await
     }
 
+    /// Like [`Names::addresses`], but waits for the end of another lookup.
+    pub(crate) async fn look_up_again(&self, address: &str) -> io::Result<Vec<SocketAddr>> {
+        let name = self.name(address)?;
+        let mut answers = name.answer.subscribe();
+        name.refresh.notify_one();
+        timeout(LOOKUP_MAX, answers.changed()).await?.map_err(io::Error::other)?;
+        name.addresses().await
+    }
+
     pub(crate) fn failure(&self, address: &str) -> Option<NameFailure> {
         self.known(address)?.failure()
     }

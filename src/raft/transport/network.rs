@@ -9,7 +9,7 @@
 //!
 //! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
 //! has expired ([`crate::raft::lease`]). The node also asks for no vote while it is silent
-//! ([`crate::raft::promises`]).
+//! ([`crate::raft::promises`]). A quiet leader sends no append or snapshot ([`crate::raft::quiet`]).
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -39,6 +39,7 @@ use crate::raft::codec::messages::{
 };
 use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::Promises;
+use crate::raft::quiet::Quiet;
 use crate::raft::snapshot::{SnapshotHandle, transfer};
 use crate::raft::types::{
     AppendRequest, AppendResult, Peer, RaftLogId, RaftVote, Snapshot, TransferAnswer,
@@ -71,6 +72,7 @@ struct Shared {
     runtime: Handle,
     peers: Mutex<BTreeMap<NodeId, PeerState>>,
     pauses: Arc<Pauses>,
+    quiet: Quiet,
     /// Highest commit index that this node has put into an append request.
     announced_commit: AtomicU64,
 }
@@ -129,6 +131,7 @@ impl Network {
             runtime: Handle::current(),
             peers: Mutex::default(),
             pauses: Arc::default(),
+            quiet: Quiet::default(),
             announced_commit: AtomicU64::new(0),
         };
         Network { shared: Arc::new(shared) }
@@ -136,6 +139,10 @@ impl Network {
 
     pub(crate) fn campaigns(&self) -> Arc<Campaigns> {
         self.shared.campaigns.clone()
+    }
+
+    pub(crate) fn quiet(&self) -> Quiet {
+        self.shared.quiet.clone()
     }
 
     /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
@@ -294,9 +301,19 @@ impl Network {
 }
 
 impl Shared {
-    fn note_sending(&self, request: &AppendRequest) {
-        let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
-        self.announced_commit.fetch_max(committed, Ordering::Release);
+    /// Yields each request when it may be sent. A delay only shortens the lease that it gets.
+    fn let_out(
+        self: Arc<Self>,
+        requests: impl Stream<Item = AppendRequest> + Unpin,
+    ) -> impl Stream<Item = AppendRequest> {
+        futures::stream::unfold((self, requests), async |(shared, mut requests)| {
+            let request = requests.next().await?;
+            shared.quiet.wait_for_end(&request.vote).await;
+
+            let committed = request.leader_commit.as_ref().map_or(0, |id| id.index);
+            shared.announced_commit.fetch_max(committed, Ordering::Release);
+            Some((request, (shared, requests)))
+        })
     }
 
     fn new_calls(&self, target: NodeId, address: PeerAddress) -> CallClient {
@@ -437,8 +454,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            let shared = self.shared.clone();
-            let input = input.inspect(move |request| shared.note_sending(request));
+            let input = Box::pin(self.shared.clone().let_out(input));
             let answers = self.append.session(input).await.map_err(append_error)?;
             let log_end = &self.known.log_end;
             Ok(answers.map_ok(|answer| log_end.add_hint(answer)).map_err(append_error).boxed())
@@ -500,6 +516,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     ) -> Result<SnapshotResponse<TypeConfig>, RpcFailure> {
         tokio::select! {
             biased;
+            () = self.shared.quiet.wait_for_start(&vote) => {
+                Err(unreachable("this leader has no quorum").into())
+            }
             sent = self.send_snapshot(vote, snapshot) => sent,
             closed = cancel => Err(closed.into()),
         }

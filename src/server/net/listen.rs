@@ -39,6 +39,7 @@ use quire_config::Config;
 
 use super::accepted::{Accepted, Origin};
 use super::dispatch::Dispatcher;
+use super::own_name::{self, OwnName};
 use super::sockets::WatchedStream;
 
 /// Pause after a failed accept.
@@ -266,6 +267,8 @@ fn name_of(stream: &dyn Stream) -> String {
 /// All sources of a node's connections.
 pub(crate) struct Listeners {
     pub public: Listener,
+    /// The name whose address `public` follows.
+    pub name: OwnName,
     /// Connections of the application that embeds the node. They are trusted.
     pub in_process: Listener,
     /// The control socket. Its connections are trusted if they come from this user or from root.
@@ -297,7 +300,7 @@ pub(crate) async fn serve(
     // Each served client holds a clone of `serving`. So `served` closes when all have ended.
     let (serving, mut served) = mpsc::channel::<()>(1);
     let dispatcher = Dispatcher::new(context, stopping.clone(), serving.downgrade());
-    let (context, Listeners { mut public, mut in_process, control }) =
+    let (context, Listeners { public, mut name, mut in_process, control }) =
         (&dispatcher.context, listeners);
     let mut control = control.map(Listener::Unix);
     let callers = Callers::of_node(context.member.config());
@@ -307,20 +310,25 @@ pub(crate) async fn serve(
     {
         loopback = bind_loopback(context.member.config(), bound).await;
     }
+    let mut public = Some(public);
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
         let (incoming, origin, trusted_as) = tokio::select! {
             biased;
-            _ = stopping.wait_for(|stop| *stop) => break,
+            () = async { _ = stopping.wait_for(|stop| *stop).await } => break,
             _ = log_time.tick() => {
                 context.closings.log_repeated();
+                continue;
+            }
+            addresses = name.next_addresses() => {
+                own_name::follow(&mut public, &addresses).await;
                 continue;
             }
             incoming = in_process.accept(Callers::Any) => (incoming, Origin::Client, Some("this process")),
             incoming = accept_if_any(&mut control, Callers::ThisUserOrRoot) => {
                 (incoming, Origin::Control, Some("control socket"))
             }
-            incoming = public.accept(callers) => (incoming, Origin::Client, None),
+            incoming = accept_if_any(&mut public, callers) => (incoming, Origin::Client, None),
             incoming = accept_if_any(&mut loopback, callers) => (incoming, Origin::Client, None),
         };
         match incoming {

@@ -5,4 +5,5 @@ pub(super) mod accepted;
 pub(super) mod closings;
 pub(super) mod dispatch;
 pub(super) mod listen;
+pub(super) mod own_name;
 pub(super) mod sockets;

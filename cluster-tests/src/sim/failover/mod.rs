@@ -30,6 +30,14 @@ pub enum Story {
     Deaf,
     /// The followers receive nothing from the leader.
     Mute,
+    /// The leader reaches only one follower, the bridge. Of five voters, another one is dead.
+    Bridge,
+    /// Links are cut at random, except between the members of one majority.
+    Partial,
+    /// The leader loses its quorum. Then a follower returns that lacks some entries.
+    ShorterLog,
+    /// The leader can dial out, but nobody can dial it.
+    Undialable,
     /// The leader's syncs never end.
     StalledDisk,
     /// No member reaches another. Then the leader reaches its followers again.

@@ -1,5 +1,7 @@
 //! What happens in each [`Story`], and what must hold in it.
 
+mod partial;
+
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::time::Duration;
@@ -116,6 +118,10 @@ impl Stage {
             Story::CutOff => self.cut(leader, Kind::CutOff),
             Story::Deaf => self.cut(leader, Kind::Deaf),
             Story::Mute => self.cut(leader, Kind::Mute),
+            Story::Bridge => self.leave_bridge(leader),
+            Story::Partial => self.cut_at_random(),
+            Story::ShorterLog => self.return_with_shorter_log(leader),
+            Story::Undialable => self.make_undialable(leader),
             Story::StalledDisk => self.stall(leader),
             Story::Healed => self.cut_and_heal(leader),
             Story::Restart => self.restart(leader),
@@ -132,6 +138,7 @@ impl Stage {
         }
         for place in &self.run.places {
             place.set_vacant(false);
+            place.set_undialable(false);
         }
         self.run.finish()
     }
@@ -191,11 +198,9 @@ impl Stage {
         let healed = self.now();
         self.run.trace.note(|| "the leader's links are healed".to_owned());
         self.silences[leader.node as usize - 1].end(&self.run.sim);
-        self.until("the leader to name itself again", |stage| {
-            stage.probe.named.get() == Some(leader.node)
-        })?;
+        self.until("it to name a leader again", |stage| stage.probe.named.get() != Some(0))?;
         self.measure("named again", healed);
-        self.resumes(healed, self.case.setting.outage_max())
+        self.resumes(healed, self.partial_outage_max())
     }
 
     fn restart(&mut self, leader: Leader) -> Result<(), String> {

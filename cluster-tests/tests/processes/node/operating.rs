@@ -1,6 +1,7 @@
 //! What an operator is told is true: health, probes, metrics, and the log.
 
 mod names;
+mod readiness;
 mod slow_names;
 
 use std::fs;

@@ -21,9 +21,9 @@ impl JsonSession {
         let is_refused = match leftover {
             // The client knows its stream, and closes it to roll back.
             Leftover::Transaction => !in_transaction,
-            // As the next leader, an earlier version would let the writes fire their actions.
             Leftover::KeysOff => {
-                self.session.client().member().member_before(Release::V0_16).await.is_some()
+                let harm = "let the writes fire their actions";
+                self.session.client().member().check_release(Release::V0_16, harm).await.is_err()
             }
             Leftover::Setting(_) => true,
             // The PRAGMA needs no VACUUM in an empty database.

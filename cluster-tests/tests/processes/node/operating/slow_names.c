@@ -1,5 +1,5 @@
-// A name service whose lookups take 5 s, loaded with LD_PRELOAD. The file of a host's name, in the
-// working directory, holds its IP address. No lookup leaves the process.
+// A name service whose lookups take SECONDS, loaded with LD_PRELOAD. The file of a host's name, in
+// the working directory, holds its IP address. No lookup leaves the process.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <netdb.h>
@@ -8,7 +8,7 @@
 
 int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints,
                 struct addrinfo **found) {
-    sleep(5);
+    sleep(SECONDS);
     FILE *file = fopen(host, "r");
     if (!file) return EAI_AGAIN;
     char ip[64];

@@ -1,4 +1,4 @@
-//! Real nodes with TLS, whose lookups take 5 s, as with a silent first name server.
+//! Real nodes with TLS, whose names are slow to resolve, or move.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,13 +17,13 @@ struct Nodes {
 }
 
 impl Nodes {
-    fn new() -> Result<Nodes> {
+    fn new(lookup_seconds: u32) -> Result<Nodes> {
         let dir = tempfile::tempdir()?;
         fs::write(dir.path().join("secret"), quire::internal::tls::Secret::draw())?;
         fs::write(dir.path().join("names.c"), include_str!("slow_names.c"))?;
         let mut compile = Command::new("cc");
         compile.args(["-shared", "-fPIC", "-o", "names.so", "names.c"]).current_dir(&dir);
-        printed(&compile.output()?)?;
+        printed(&compile.arg(format!("-DSECONDS={lookup_seconds}")).output()?)?;
         Ok(Nodes { running: BTreeMap::new(), ports: free_ports(4)?, dir })
     }
 
@@ -105,7 +105,7 @@ impl Drop for Nodes {
 #[tokio::test]
 #[ignore = "long"]
 async fn a_cluster_lives_with_lookups_of_five_seconds() -> Result<()> {
-    let mut nodes = Nodes::new()?;
+    let mut nodes = Nodes::new(5)?;
     let founders = format!("--cluster {}", [1, 2, 3].map(|node| nodes.address(node)).join(","));
     for node in 1..=3 {
         nodes.start(node, "127.0.0.1", &founders)?;
@@ -131,4 +131,28 @@ async fn a_cluster_lives_with_lookups_of_five_seconds() -> Result<()> {
     nodes.logs(3, "cannot resolve db2").await?;
     nodes.kill(1)?;
     nodes.succeed_at(2, "database create remembered").await
+}
+
+/// Two running containers are connected to their network again, and get each other's IP address.
+#[tokio::test]
+#[ignore = "long"]
+async fn a_node_listens_where_its_name_has_moved() -> Result<()> {
+    let mut nodes = Nodes::new(0)?;
+    nodes.ports[1] = nodes.ports[0];
+    let founders = format!("--cluster {}", [1, 2, 3].map(|node| nodes.address(node)).join(","));
+    for node in 1..=3 {
+        nodes.start(node, &format!("127.0.0.{node}"), &founders)?;
+    }
+    nodes.succeed_at(1, "database create before").await?;
+
+    nodes.set_ip(1, "127.0.0.2")?;
+    nodes.set_ip(2, "127.0.0.1")?;
+    for node in [1, 2] {
+        nodes.logs(node, "this node's name has another address").await?;
+    }
+    // A handover needs a new connection to the successor.
+    for node in [1, 2, 1] {
+        nodes.make_leader(node).await?;
+    }
+    nodes.succeed_at(3, "database create after").await
 }

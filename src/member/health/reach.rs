@@ -1,0 +1,234 @@
+//! Finds out if the other members can dial this one. A leader opens all connections that consensus
+//! needs. So it can lead on while no follower can pass it a request, and no driver finds it.
+//!
+//! A leader therefore keeps asking the others to dial it. If no voter can, it hands over. A member
+//! without a leader asks too, to name the cause.
+//!
+//! *Invariant*: only a reported failure counts. A member that refuses the question, as one of 0.17
+//! does, may be able to dial.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::{join, join_all, ready};
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use super::contacts::trouble;
+use crate::member::{Leader, Shared};
+use crate::raft::calls::CallError;
+use crate::raft::messages::{Inquiry, PeerRefusal, Question};
+use quire_base::codec::Reader;
+use quire_base::{MemberInfo, NodeId, address, quorum};
+
+const ASK_EVERY: Duration = Duration::from_secs(2);
+
+/// A member tries to dial for this long before it reports a failure, so a busy leader stays.
+const PATIENCE_MIN: Duration = Duration::from_secs(3);
+const PATIENCE_LEASES: u32 = 6;
+const DIAL_PAUSE: Duration = Duration::from_millis(250);
+
+/// A leader does not wait for the answer of a member that has been silent for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+/// What a member has said about its attempt to dial another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Report {
+    Dialed,
+    Failed(String),
+    CannotTell,
+}
+
+/// Returns how the dials have failed, if each of `reports` is a failure.
+fn common_failure(reports: &[Report]) -> Option<&str> {
+    match reports.first()? {
+        Report::Failed(how) if reports.iter().all(|it| matches!(it, Report::Failed(_))) => {
+            Some(how)
+        }
+        _ => None,
+    }
+}
+
+pub(crate) struct Reach {
+    shared: Arc<Shared>,
+    leader: Arc<Leader>,
+    /// How the other voters fail to dial this member.
+    undialable: Mutex<Option<String>>,
+    /// The leader that this member has failed to dial, and how.
+    missed_leader: Mutex<Option<(NodeId, String)>>,
+}
+
+impl Reach {
+    pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<Reach> {
+        let (undialable, missed_leader) = Default::default();
+        Arc::new(Reach { shared, leader, undialable, missed_leader })
+    }
+
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut next = Instant::now() + ASK_EVERY;
+        loop {
+            sleep_until(next).await;
+            next = Instant::now() + ASK_EVERY;
+
+            let failure = self.check_own_address().await;
+            let was_dialable = self.undialable.lock().is_none();
+            *self.undialable.lock() = failure;
+            let Some(why) = self.why_undialable() else { continue };
+            if was_dialable {
+                tracing::error!(node = self.shared.id, "this node is not healthy, because {why}");
+            }
+            self.lead_elsewhere().await;
+        }
+    }
+
+    pub(super) fn why_undialable(&self) -> Option<String> {
+        let how = self.undialable.lock().clone().filter(|_| self.has_doubt())?;
+        Some(format!(
+            "no other voter can connect to it: {how}. Check its --address, its --listen and the \
+             firewall"
+        ))
+    }
+
+    /// Says why this follower cannot pass requests to its leader.
+    pub(super) fn why_no_way_to_leader(&self) -> Option<String> {
+        let (missed, how) = self.missed_leader.lock().clone()?;
+        let is_followed = self.is_leader(missed) && !self.shared.core.is_cut_off();
+        is_followed.then(|| format!("it hears the leader, but cannot connect to it: {how}"))
+    }
+
+    /// Answers [`Inquiry::Dial`].
+    pub(crate) async fn answer_dial(
+        &self,
+        from: NodeId,
+        body: &[u8],
+    ) -> Result<Bytes, PeerRefusal> {
+        let id = Reader::new(body).u64().map_err(PeerRefusal::new)?;
+        let target = self.shared.listed(from).and(self.shared.listed(id));
+        let target = target.ok_or_else(|| PeerRefusal::new("this node knows no such member"))?;
+
+        let failure = self.dial(&target).await.err();
+        if self.is_leader(id) {
+            *self.missed_leader.lock() = failure.clone().map(|how| (id, how));
+        }
+        Ok(failure.unwrap_or_default().into())
+    }
+
+    fn is_leader(&self, id: NodeId) -> bool {
+        self.shared.core.view().leader.is_some_and(|(leader, _)| leader == id)
+    }
+
+    /// A follower that hears its leader has the proof that it can be dialed.
+    fn has_doubt(&self) -> bool {
+        self.shared.core.leads_in().is_some() || self.shared.core.is_cut_off()
+    }
+
+    fn patience(&self) -> Duration {
+        PATIENCE_MIN.max(self.shared.core.lease() * PATIENCE_LEASES)
+    }
+
+    /// Opens a new connection, because an old one may outlive the address or a rule of the firewall.
+    async fn dial(&self, MemberInfo { id, address, .. }: &MemberInfo) -> Result<(), String> {
+        let network = &self.shared.network;
+        network.identity().wait_for_name(address).await;
+        let deadline = Instant::now() + self.patience();
+        loop {
+            let at = network.present_address(*id, address);
+            let ping =
+                network.call_address(*id, &at, Question::Ping, Bytes::new(), self.patience());
+            let pinged = timeout_at(deadline, ping).await.unwrap_or(Err(CallError::Late));
+            let Some(how) = trouble(pinged.err()) else { return Ok(()) };
+            if Instant::now() + 2 * DIAL_PAUSE >= deadline {
+                return Err(format!("{} {how}", address::for_clients(&at)));
+            }
+            sleep(DIAL_PAUSE).await;
+        }
+    }
+
+    /// Has `member` dial `target`. Returns `None` if it does not answer.
+    async fn ask_to_dial(&self, member: &MemberInfo, target: NodeId) -> Option<Report> {
+        let (body, limit) = (target.to_le_bytes().to_vec().into(), self.patience() + SILENCE_MAX);
+        let network = &self.shared.network;
+        match network.inquire_with(member.id, &member.address, Inquiry::Dial, body, limit).await {
+            Ok(how) if how.is_empty() => Some(Report::Dialed),
+            Ok(how) => Some(Report::Failed(how.escape_ascii().to_string())),
+            Err(CallError::Refused(_)) => Some(Report::CannotTell),
+            Err(_) => None,
+        }
+    }
+
+    /// Returns the other members, without those that this leader knows to be absent.
+    fn others_present(&self) -> Vec<MemberInfo> {
+        let silences = self.shared.core.silences();
+        let is_absent = |silence: &Option<Duration>| silence.is_none_or(|it| it > SILENCE_MAX);
+        let mut others = self.shared.others();
+        others.retain(|member| !silences.get(&member.id).is_some_and(is_absent));
+        others
+    }
+
+    /// Returns how the other voters fail to dial this member, if they all do. The remaining members
+    /// are asked too, so that each learns if it reaches its leader.
+    async fn check_own_address(&self) -> Option<String> {
+        let others = self.has_doubt().then(|| self.others_present())?;
+        let ask = async |member: &MemberInfo| {
+            self.ask_to_dial(member, self.shared.id).await.filter(|_| member.votes())
+        };
+        let reports: Vec<Report> =
+            join_all(others.iter().map(ask)).await.into_iter().flatten().collect();
+        common_failure(&reports).map(str::to_owned)
+    }
+
+    async fn lead_elsewhere(&self) {
+        if self.leader.leading_term().is_err() {
+            return;
+        }
+        let Some(to) = self.find_dialable_successor().await else { return };
+        tracing::warn!(to, "handing leadership over, because no follower can connect to this node");
+        if let Err(failure) = self.leader.transfer_to(to).await {
+            // The next check tries again.
+            tracing::debug!(to, %failure, "the handover of leadership failed");
+        }
+    }
+
+    async fn find_dialable_successor(&self) -> Option<NodeId> {
+        let mut voters = self.others_present();
+        voters.retain(MemberInfo::votes);
+        let examine = async |candidate: &MemberInfo| {
+            self.has_majority(candidate, &voters).await.then_some(())?;
+            self.leader.find_successor(&[candidate.id], Duration::ZERO).await.ok()
+        };
+        let examined: FuturesUnordered<_> = voters.iter().map(examine).collect();
+        pin!(examined.filter_map(ready)).next().await
+    }
+
+    /// True if `candidate` and enough of `voters` can dial each other. It cannot ask for this
+    /// member's vote.
+    async fn has_majority(&self, candidate: &MemberInfo, voters: &[MemberInfo]) -> bool {
+        let is_linked = async |voter: &MemberInfo| {
+            let both =
+                join(self.ask_to_dial(voter, candidate.id), self.ask_to_dial(candidate, voter.id));
+            both.await == (Some(Report::Dialed), Some(Report::Dialed))
+        };
+        let others = voters.iter().filter(|voter| voter.id != candidate.id);
+        let links: FuturesUnordered<_> = others.map(is_linked).collect();
+
+        let needed = quorum::votes_needed(self.shared.voters().len()) - 1;
+        links.filter(|is_linked| ready(*is_linked)).take(needed).count().await == needed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_reported_failures_count() {
+        let failed = || Report::Failed("refused".to_owned());
+        assert_eq!(common_failure(&[failed(), failed()]), Some("refused"));
+        assert_eq!(common_failure(&[failed(), Report::Dialed]), None);
+        assert_eq!(common_failure(&[failed(), Report::CannotTell]), None);
+        assert_eq!(common_failure(&[]), None);
+    }
+}

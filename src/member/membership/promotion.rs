@@ -1,0 +1,54 @@
+//! Tells a member that has caught up whether it is about to be promoted. A rollout must wait for
+//! that: if the next voter lost its data meanwhile, the rest might be no majority.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::Membership;
+use super::roles::is_promoted;
+use crate::member::shared::ANSWER_MAX;
+use crate::raft::calls::CallError;
+use crate::raft::messages::Inquiry;
+use quire_base::NodeId;
+
+/// A leader of 0.17 cannot tell. It promotes a member within this time after that has caught up.
+const PROMOTION_MAX: Duration = Duration::from_secs(4);
+
+const NONE_DUE: [u8; 1] = [0];
+
+impl Membership {
+    /// True unless this member's role is known to stay. It has first caught up `level_for` ago.
+    pub(crate) async fn waits_for_promotion(&self, level_for: Duration) -> bool {
+        let shared = &self.shared;
+        if shared.voters().contains(&shared.id) {
+            // Until the change has ended, it needs a majority of the earlier voters too.
+            return shared.core.is_joint();
+        }
+
+        let Some((leader, address)) = shared.core.view().leader else { return true };
+        match shared.network.inquire(leader, &address, Inquiry::Promotion, ANSWER_MAX).await {
+            Ok(answer) => answer[..] != NONE_DUE,
+            Err(CallError::Refused(_)) => level_for < PROMOTION_MAX,
+            Err(_) => true,
+        }
+    }
+
+    /// Answers [`Inquiry::Promotion`].
+    pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes {
+        // In this order, because a member becomes a voter before it is no longer owed its vote.
+        let is_due = self.owed_votes.lock().contains(&from)
+            || self.is_chosen(from).await
+            || self.shared.voters().contains(&from)
+            || self.leader.leading_term().is_err();
+        vec![u8::from(is_due)].into()
+    }
+
+    /// True if the role manager promotes `id`, once it sees that `id` has caught up.
+    async fn is_chosen(&self, id: NodeId) -> bool {
+        let roles = &self.shared.options.roles;
+        let led_for = self.shared.now().saturating_sub(self.leader.leads_since());
+        roles.automatic
+            && is_promoted(id, self.shared.id, self.survey(led_for).await, roles.targets)
+    }
+}
