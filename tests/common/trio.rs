@@ -280,14 +280,19 @@ impl Trio {
     /// the leader, because this function forbids the other nodes to campaign.
     pub async fn without_a_lease(&self, leader: NodeId) -> u64 {
         let term = self.member(leader).leading_term().unwrap();
-        for id in self.nodes.keys().filter(|id| **id != leader) {
-            self.member(*id).core().set_candidate(false);
-        }
-        self.net.cut(&address(leader));
+        self.isolate(leader);
         sleep(Duration::from_secs(1)).await;
         assert!(self.member(leader).core().view().leads);
         assert_eq!(self.member(leader).leading_term().ok(), Some(term), "nothing was refused yet");
         term
+    }
+
+    /// Cuts the leader off, and keeps the others from electing a successor.
+    pub fn isolate(&self, leader: NodeId) {
+        for id in self.nodes.keys().filter(|id| **id != leader) {
+            self.member(*id).core().set_candidate(false);
+        }
+        self.net.cut(&address(leader));
     }
 }
 

@@ -336,7 +336,8 @@ async fn prepare_within_a_transaction_waits_for_what_it_tells() {
     exec(&mut reading, "BEGIN").await.unwrap();
     common::run(&writer, "CREATE TABLE mine(a, b, c)");
     let mut preparing = Box::pin(reading.describe("SELECT * FROM mine WHERE a = ?"));
-    assert!(preparing.as_mut().now_or_never().is_none(), "told before it was applied");
+    let early = tokio::time::timeout(Duration::from_millis(50), &mut preparing).await;
+    assert!(early.is_err(), "told before it was applied");
     store.rewind();
     let told = preparing.await;
     assert!(matches!(told, Err(Failure::NotLeader)), "{told:?}");

@@ -86,6 +86,7 @@ mod tests;
 mod transaction;
 mod transport;
 pub mod types;
+#[doc(hidden)]
 pub mod wire;
 
 use std::sync::Arc;

@@ -151,9 +151,6 @@ pub struct MemberSettings {
     pub trust_copy: bool,
 }
 
-/// Name of [`MemberSettings`] in version 0.1.
-pub use MemberSettings as Member;
-
 /// Wanted numbers of members in each role. Only the leader's settings apply, so give all nodes the
 /// same values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

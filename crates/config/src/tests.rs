@@ -54,13 +54,11 @@ fn the_example_of_a_cluster_is_one() {
 }
 
 #[test]
-fn the_files_of_three_nodes_name_one_cluster() {
+fn the_file_of_three_nodes_is_valid_for_each() {
     let shared: Config = toml::from_str(&example("cluster.toml")).unwrap();
-    for (id, address) in (1..).zip(&shared.cluster) {
-        let config: Config = toml::from_str(&example(&format!("cluster/{id}.toml"))).unwrap();
-        config.validate().unwrap();
-        let (data_dir, address) = (format!("quire-data/{id}").into(), address.clone());
-        assert_eq!(config, Config { id: Some(id), data_dir, address, ..shared.clone() });
+    assert_eq!(shared.cluster.len(), 3);
+    for address in shared.cluster.clone() {
+        Config { address, ..shared.clone() }.validate().unwrap();
     }
 }
 

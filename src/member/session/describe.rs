@@ -141,10 +141,12 @@ impl Session {
         if work.kind != Kind::ProbablyRead {
             return Ok(work.kind == Kind::Write || begins_writing(&work.sql));
         }
-        if work.verb == Verb::Select && work.request.is_none() {
+        // Preparing a lone query here would make its answer wait for the head's schema.
+        let is_read_only = sql::is_read_only(&work.sql);
+        if is_read_only && work.verb != Verb::Explain && work.request.is_none() {
             return Ok(false);
         }
-        let described = if !sql::is_read_only(&work.sql)
+        let described = if !is_read_only
             && let Some(described) = self.describe_before_snapshot(&work.sql).await
         {
             Ok(described)

@@ -258,7 +258,7 @@ async fn a_session_that_lost_its_temp_trigger_writes_nothing() {
     trio.stop_all().await;
 }
 
-/// A script commits a row, and the leader loses its quorum before the script's next read. After
+/// A script commits a row, and the leader loses its quorum before the script's next write. After
 /// "not leader", the client would send the script again and write the row twice.
 #[tokio::test(start_paused = true)]
 async fn a_script_that_has_committed_is_never_called_not_executed() {
@@ -267,7 +267,8 @@ async fn a_script_that_has_committed_is_never_called_not_executed() {
     client.database("shop").execute("CREATE TABLE t(id)", ()).await.unwrap();
     let member = trio.member(trio.leader().await).clone();
     let mut session = session(&member);
-    let mut script = Box::pin(exec(&mut session, "INSERT INTO t VALUES(1); SELECT 1 WHERE 0"));
+    let sql = "INSERT INTO t VALUES(1); SELECT 1 WHERE 0; INSERT INTO t VALUES(2)";
+    let mut script = Box::pin(exec(&mut session, sql));
     assert!(futures::poll!(&mut script).is_pending());
     while integers(&client, "SELECT count(*) FROM t").await != [1] {
         // Sleeping lets the paused clock advance: it advances only while all tasks wait.

@@ -158,7 +158,7 @@ async fn a_held_answer_shows_no_uncommitted_row() {
     ] {
         let trio = Trio::start().await;
         let (member, writer) = ahead(&trio).await;
-        trio.without_a_lease(member.id()).await;
+        trio.isolate(member.id());
         common::run(&writer, "INSERT INTO t VALUES(2)");
         let answer = post(&trio, &member, route, &body).await;
         assert!(!answer.contains("rows: 2"), "{body} shows an uncommitted row");
