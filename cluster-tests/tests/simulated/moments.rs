@@ -18,7 +18,7 @@ const BUGS: [(&str, usize); 9] = [
     ("dependencies-dropped", 0),
     ("cached-schema-unread", 0),
     ("held-answer-sent", 0),
-    ("level-outlived", 0),
+    ("level-outlived", 7),
 ];
 
 /// Returns the wrong answers of a part. Each part needs a process of its own.
