@@ -55,11 +55,14 @@ impl Description {
             lets_in: has(LETS_IN),
             failure_domain: reader.u64()?,
             weight: reader.u64()?,
-            release: match reader.is_empty() {
-                false => Release { major: reader.u32()?, minor: reader.u32()? },
-                true if has(SINCE_0_16) => Release::V0_16,
-                true if has(SINCE_0_14) => Release::V0_14,
-                true => Release::V0_1,
+            release: if !reader.is_empty() {
+                Release { major: reader.u32()?, minor: reader.u32()? }
+            } else if has(SINCE_0_16) {
+                Release::V0_16
+            } else if has(SINCE_0_14) {
+                Release::V0_14
+            } else {
+                Release::V0_1
             },
         })
     }

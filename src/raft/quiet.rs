@@ -68,7 +68,8 @@ fn check_every(core: &Core) -> Duration {
 /// Waits for `time`, and returns true if nothing has changed `contact`. It counts its checks, and
 /// reads no clock: a process that was frozen has not given its quorum any time to answer.
 async fn stays_unanswered(core: &Core, contact: QuorumContact, time: Duration) -> bool {
-    let (step, mut waited) = (check_every(core), Duration::ZERO);
+    let step = check_every(core);
+    let mut waited = Duration::ZERO;
     while waited < time {
         sleep(step).await;
         waited += step;

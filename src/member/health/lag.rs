@@ -29,14 +29,17 @@ impl CopyAge {
     /// [`BEHIND_MAX`], or has never caught up.
     fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
         if applied >= committed {
-            (self.awaited, self.level_at) = (None, Some(now));
+            self.awaited = None;
+            self.level_at = Some(now);
         } else {
             if let Some((_, at)) = self.awaited.take_if(|(index, _)| *index <= applied) {
                 self.level_at = Some(at);
             }
             self.awaited.get_or_insert((committed, now));
         }
-        self.first_level_at = self.first_level_at.or(self.level_at.and(Some(now)));
+        if self.level_at.is_some() {
+            self.first_level_at.get_or_insert(now);
+        }
         self.level_at.is_none_or(|at| now - at > BEHIND_MAX)
     }
 }

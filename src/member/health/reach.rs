@@ -63,8 +63,12 @@ pub(crate) struct Reach {
 
 impl Reach {
     pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>) -> Arc<Reach> {
-        let (undialable, missed_leader) = Default::default();
-        Arc::new(Reach { shared, leader, undialable, missed_leader })
+        Arc::new(Reach {
+            shared,
+            leader,
+            undialable: Mutex::default(),
+            missed_leader: Mutex::default(),
+        })
     }
 
     pub(crate) async fn run(self: Arc<Self>) {
@@ -149,7 +153,8 @@ impl Reach {
 
     /// Has `member` dial `target`. Returns `None` if it does not answer.
     async fn ask_to_dial(&self, member: &MemberInfo, target: NodeId) -> Option<Report> {
-        let (body, limit) = (target.to_le_bytes().to_vec().into(), self.patience() + SILENCE_MAX);
+        let body = Bytes::copy_from_slice(&target.to_le_bytes());
+        let limit = self.patience() + SILENCE_MAX;
         let network = &self.shared.network;
         match network.inquire_with(member.id, &member.address, Inquiry::Dial, body, limit).await {
             Ok(how) if how.is_empty() => Some(Report::Dialed),
