@@ -88,7 +88,8 @@ fn writes_resume_after_a_partial_cut() -> Result<()> {
 /// A leader that nobody can dial says so, and hands over for good.
 #[test]
 fn an_undialable_leader_hands_over() -> Result<()> {
-    play(&[Story::Undialable], size(&PROMISED[..1], &PROMISED[..3], &PROMISED))
+    let stories = [Story::UndialableAndCut, Story::Undialable];
+    play(&stories, size(&PROMISED[..1], &PROMISED[..3], &PROMISED))
 }
 
 /// All members lose power. They must elect a leader again, and keep each acknowledged write.

@@ -145,7 +145,7 @@ impl Reach {
             let pinged = timeout_at(deadline, ping).await.unwrap_or(Err(CallError::Late));
             let Some(how) = trouble(pinged.err()) else { return Ok(()) };
             if Instant::now() + 2 * DIAL_PAUSE >= deadline {
-                return Err(format!("{} {how}", address::for_clients(&at)));
+                return Err(format!("{} {how}", address::for_members(&at)));
             }
             sleep(DIAL_PAUSE).await;
         }
@@ -198,28 +198,32 @@ impl Reach {
     }
 
     async fn find_dialable_successor(&self) -> Option<NodeId> {
-        let mut voters = self.others_present();
-        voters.retain(MemberInfo::votes);
+        let mut present = self.others_present();
+        present.retain(MemberInfo::votes);
         let examine = async |candidate: &MemberInfo| {
-            self.has_majority(candidate, &voters).await.then_some(())?;
+            self.has_majority(candidate, &present).await.then_some(())?;
             self.leader.find_successor(&[candidate.id], Duration::ZERO).await.ok()
         };
-        let examined: FuturesUnordered<_> = voters.iter().map(examine).collect();
+        let examined: FuturesUnordered<_> = present.iter().map(examine).collect();
         pin!(examined.filter_map(ready)).next().await
     }
 
-    /// True if `candidate` and enough of `voters` can dial each other. It cannot ask for this
-    /// member's vote.
-    async fn has_majority(&self, candidate: &MemberInfo, voters: &[MemberInfo]) -> bool {
-        let is_linked = async |voter: &MemberInfo| {
-            let both =
-                join(self.ask_to_dial(voter, candidate.id), self.ask_to_dial(candidate, voter.id));
-            both.await == (Some(Report::Dialed), Some(Report::Dialed))
+    /// True if `candidate` is linked to a majority without this member, whose vote it cannot ask
+    /// for. That majority may include voters which this member does not reach, and so cannot ask.
+    async fn has_majority(&self, candidate: &MemberInfo, present: &[MemberInfo]) -> bool {
+        let is_linked = async |voter: NodeId| {
+            let back = async {
+                let asked = present.iter().find(|member| member.id == voter)?;
+                self.ask_to_dial(asked, candidate.id).await
+            };
+            let (there, back) = join(self.ask_to_dial(candidate, voter), back).await;
+            there == Some(Report::Dialed) && !matches!(back, Some(Report::Failed(_)))
         };
-        let others = voters.iter().filter(|voter| voter.id != candidate.id);
-        let links: FuturesUnordered<_> = others.map(is_linked).collect();
+        let voters = self.shared.voters();
+        let needed = quorum::votes_needed(voters.len()) - 1;
 
-        let needed = quorum::votes_needed(self.shared.voters().len()) - 1;
+        let others = voters.into_iter().filter(|id| ![self.shared.id, candidate.id].contains(id));
+        let links: FuturesUnordered<_> = others.map(is_linked).collect();
         links.filter(|is_linked| ready(*is_linked)).take(needed).count().await == needed
     }
 }

@@ -38,6 +38,8 @@ pub enum Story {
     ShorterLog,
     /// The leader can dial out, but nobody can dial it.
     Undialable,
+    /// The same, and it is also cut off from half of its followers.
+    UndialableAndCut,
     /// The leader's syncs never end.
     StalledDisk,
     /// No member reaches another. Then the leader reaches its followers again.

@@ -121,7 +121,7 @@ impl Stage {
             Story::Bridge => self.leave_bridge(leader),
             Story::Partial => self.cut_at_random(),
             Story::ShorterLog => self.return_with_shorter_log(leader),
-            Story::Undialable => self.make_undialable(leader),
+            Story::Undialable | Story::UndialableAndCut => self.make_undialable(leader),
             Story::StalledDisk => self.stall(leader),
             Story::Healed => self.cut_and_heal(leader),
             Story::Restart => self.restart(leader),

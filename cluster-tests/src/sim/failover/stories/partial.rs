@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quire_base::{NodeId, Randomness as _};
 
-use super::{Leader, Setting, Stage};
+use super::{Leader, Setting, Stage, Story};
 use crate::sim::links::Silence;
 
 /// Time within which writes resume, if a majority can all talk to each other.
@@ -62,6 +62,14 @@ impl Stage {
     pub(super) fn make_undialable(&mut self, leader: Leader) -> Result<(), String> {
         let begun = self.now();
         self.place(leader.node).set_undialable(true);
+        // It keeps a bare quorum, so its successor needs a voter that it does not reach.
+        if self.case.story == Story::UndialableAndCut {
+            let followers = self.shuffled_without(leader.node);
+            for follower in &followers[..followers.len() / 2] {
+                self.cut_link(leader.node, *follower);
+            }
+        }
+
         let member = self.place(leader.node).member().ok_or("the leader is down")?;
         let says_so = || member.status().wrong.is_some_and(|why| why.contains("can connect to it"));
         self.until("its health to say so", |_| says_so())?;
