@@ -317,7 +317,7 @@ impl Diagnosis {
             return Some("no leader has confirmed that it has caught up".to_owned());
         };
         let waits = self.membership.waits_for_promotion(level_for).await;
-        waits.then(|| "a change of its role or of the voters is under way".to_owned())
+        waits.then(|| "a change of the voters is under way".to_owned())
     }
 
     pub(crate) fn why_no_restarts(&self) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Tells a member that has caught up whether it is about to be promoted. A rollout must wait for
+//! Tells a member that has caught up whether it is about to become a voter. A rollout must wait for
 //! that: if the next voter lost its data meanwhile, the rest might be no majority.
 
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Membership;
-use super::roles::is_promoted;
+use super::roles::gets_vote;
 use crate::member::shared::ANSWER_MAX;
 use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
@@ -18,7 +18,7 @@ const PROMOTION_MAX: Duration = Duration::from_secs(4);
 const NONE_DUE: [u8; 1] = [0];
 
 impl Membership {
-    /// True unless this member's role is known to stay. It has first caught up `level_for` ago.
+    /// True while this member may be becoming a voter. It has first caught up `level_for` ago.
     pub(crate) async fn waits_for_promotion(&self, level_for: Duration) -> bool {
         let shared = &self.shared;
         if shared.voters().contains(&shared.id) {
@@ -44,11 +44,10 @@ impl Membership {
         vec![u8::from(is_due)].into()
     }
 
-    /// True if the role manager promotes `id`, once it sees that `id` has caught up.
+    /// True if the role manager makes `id` a voter, once it sees that `id` has caught up.
     async fn is_chosen(&self, id: NodeId) -> bool {
         let roles = &self.shared.options.roles;
         let led_for = self.shared.now().saturating_sub(self.leader.leads_since());
-        roles.automatic
-            && is_promoted(id, self.shared.id, self.survey(led_for).await, roles.targets)
+        roles.automatic && gets_vote(id, self.shared.id, self.survey(led_for).await, roles.targets)
     }
 }

@@ -94,8 +94,8 @@ impl Next {
     }
 }
 
-/// True if one of the next changes promotes `id`, as soon as that member is ready.
-pub(crate) fn is_promoted(
+/// True if one of the next changes makes `id` a voter, as soon as that member is ready.
+pub(crate) fn gets_vote(
     id: NodeId,
     leader: NodeId,
     mut members: Vec<MemberState>,
@@ -107,9 +107,7 @@ pub(crate) fn is_promoted(
     // Each member changes its role at most twice.
     for _ in 0..2 * members.len() {
         match next_change(leader, &members, targets) {
-            Some(Next::Swap(_, new) | Next::Assign(new, Role::Voter | Role::Standby))
-                if new == id =>
-            {
+            Some(Next::Swap(_, new) | Next::Assign(new, Role::Voter)) if new == id => {
                 return true;
             }
             Some(next) => next.apply(&mut members),
@@ -225,12 +223,11 @@ mod tests {
     }
 
     #[test]
-    fn a_member_knows_of_its_promotion_before_it_is_ready() {
-        let targets = Targets { voters: 3, standbys: 0 };
+    fn a_member_knows_of_its_vote_before_it_is_ready() {
         let cases = [("VVn", true), ("V-n", true), ("VVvn", true), ("Vn", false), ("VVVn", false)];
         for (text, expected) in cases {
             let last = text.len() as NodeId;
-            assert_eq!(is_promoted(last, 1, members(text), targets), expected, "{text}");
+            assert_eq!(gets_vote(last, 1, members(text), TARGETS), expected, "{text}");
         }
     }
 
@@ -352,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lightest_is_promoted_and_the_heaviest_demoted() {
+    fn the_lightest_gets_vote_and_the_heaviest_demoted() {
         let mut all = members("V---");
         all[1].weight = 5;
         all[3].weight = 1;

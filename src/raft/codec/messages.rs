@@ -226,7 +226,7 @@ pub(crate) enum Inquiry {
     /// Asks the receiver to open a new connection to a member. The body is that member's id. The
     /// answer is a text that says how it failed, and is empty after a success.
     Dial = 63,
-    /// Asks the leader if it is about to promote the sender. The answer is a byte: 1 if it is.
+    /// Asks the leader if the sender is about to get a vote. The answer is a byte: 1 if it is.
     Promotion = 64,
 }
 
