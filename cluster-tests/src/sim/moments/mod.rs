@@ -138,7 +138,7 @@ fn database_of(number: usize) -> String {
 
 impl Episode {
     async fn play(&self, cases: Vec<Case>) -> Result<Vec<String>> {
-        let leader = self.wait_for_leader(|member| has_all_voters(member)).await?;
+        let leader = self.wait_for_leader(has_all_voters).await?;
         inside::install()?;
         let starts = cases.into_iter().enumerate();
         let starts = starts.map(|(number, case)| self.reach_moment(&leader, number, case));

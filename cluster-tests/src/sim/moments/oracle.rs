@@ -169,7 +169,7 @@ fn ask_sqlite(case: &Case, change: &str) -> Result<Vec<Expected>> {
 fn run(db: &Connection, step: &Step) -> rusqlite::Result<Vec<String>> {
     let mut statement = db.prepare(&step.sql.replace("BEGIN CONCURRENT", "BEGIN"))?;
     if step.is_only_prepared {
-        return Ok(statement.column_names().into_iter().map(str::to_owned).collect());
+        return Ok(statement.column_names().map(str::to_owned).collect());
     }
     values(&mut statement)
 }
