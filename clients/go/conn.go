@@ -11,10 +11,10 @@ import (
 // conn is a connection of the pool. It replaces its socket when the leader changes.
 type conn struct {
 	connector *connector
-	socket    *socket           // nil before the first request and after a failure.
-	tx        *transaction      // nil outside of a transaction.
-	streaming *rows             // Result that has more frames on the socket, or nil.
-	pragmas   map[string]string // Last statement for each setting, to run on a new socket.
+	socket    *socket             // nil before the first request and after a failure.
+	tx        *transaction        // nil outside of a transaction.
+	streaming *rows               // Result that has more frames on the socket, or nil.
+	pragmas   map[string][]string // Last statements for each setting, to run on a new socket.
 
 	hasTemporary  bool // The caller has made a temporary object, or attached a database.
 	lostTemporary bool // The socket that had these objects was closed.
@@ -52,7 +52,9 @@ func (c *conn) Ping(ctx context.Context) error {
 }
 
 // bind checks and encodes all statements of a text, before the first one runs.
-func (c *conn) bind(text string, args []driver.NamedValue, query bool) ([]boundStatement, error) {
+func (c *conn) bind(
+	ctx context.Context, text string, args []driver.NamedValue, query bool,
+) ([]boundStatement, error) {
 	if strings.IndexByte(text, 0) >= 0 {
 		return nil, errors.New("quire: the SQL text contains a NUL: pass such a value as an argument")
 	}
@@ -71,7 +73,9 @@ func (c *conn) bind(text string, args []driver.NamedValue, query bool) ([]boundS
 			kind = requestQuery
 		}
 		bound[i].statement = statements[i]
-		bound[i].frame, err = encodeSQL(kind, statements[i].text, values[i])
+		if err = c.connector.convertTimes(ctx, values[i]); err == nil {
+			bound[i].frame, err = encodeSQL(kind, statements[i].text, values[i])
+		}
 	}
 	return bound, err
 }
@@ -79,7 +83,7 @@ func (c *conn) bind(text string, args []driver.NamedValue, query bool) ([]boundS
 func (c *conn) QueryContext(
 	ctx context.Context, text string, args []driver.NamedValue,
 ) (driver.Rows, error) {
-	bound, err := c.bind(text, args, true)
+	bound, err := c.bind(ctx, text, args, true)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +98,7 @@ func (c *conn) QueryContext(
 func (c *conn) ExecContext(
 	ctx context.Context, text string, args []driver.NamedValue,
 ) (driver.Result, error) {
-	bound, err := c.bind(text, args, false)
+	bound, err := c.bind(ctx, text, args, false)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +180,12 @@ func (c *conn) runStatement(ctx context.Context, s boundStatement) (frames []*fr
 	}
 	// SQLite ignores foreign_keys within a transaction.
 	if s.setting != "" && (c.tx == nil || s.setting != "foreign_keys") {
-		c.pragmas[s.setting] = s.text
+		var kept []string
+		// To a node, foreign keys that are on again differ from ones that were chosen.
+		if last := c.pragmas[s.setting]; s.setting == "foreign_keys" && len(last) > 0 {
+			kept = []string{last[len(last)-1]}
+		}
+		c.pragmas[s.setting] = append(kept, s.text)
 	}
 	c.hasTemporary = c.hasTemporary || s.temporary
 	c.counters.follow(s.counters)

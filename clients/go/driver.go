@@ -100,8 +100,8 @@ func newConnector(dsn string) (*connector, error) {
 	for _, setting := range strings.Split(settings, "&") {
 		if setting != "" && !c.applySetting(setting) {
 			return nil, fmt.Errorf("quire: the setting %q is invalid: use read (linearizable, "+
-				"lease, local), timeout (5s, 500ms), create (true, false), or a path in "+
-				"ca_file, cert_file, key_file or token_file", setting)
+				"lease, local), timeout (5s, 500ms), create and foreign_keys (true, false), "+
+				"times (utc, offset), or a path in ca_file, cert_file, key_file or token_file", setting)
 		}
 	}
 	var err error
@@ -127,6 +127,10 @@ type connector struct {
 	watchdog   watchdog
 	dialTime   atomic.Int64 // That of the last socket.
 
+	foreignKeys  string // Value for the PRAGMA, or empty.
+	times        timeForm
+	timesChecked atomic.Pointer[time.Time] // When no column of times was found to hold offsets.
+
 	mutex  sync.Mutex
 	leader string // Address of the last known leader, or empty.
 }
@@ -141,6 +145,10 @@ func (c *connector) applySetting(setting string) (valid bool) {
 		var flags uint64
 		flags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]
 		c.helloFlags.Store(flags)
+	case "foreign_keys":
+		c.foreignKeys, valid = value, value == "true" || value == "false"
+	case "times":
+		c.times, valid = map[string]timeForm{"utc": timesUTC, "offset": timesOffset}[value]
 	case "timeout":
 		timeout, err := time.ParseDuration(value)
 		c.timeout, valid = timeout, err == nil && timeout > 0
@@ -165,7 +173,15 @@ func (c *connector) Driver() driver.Driver { return Driver{} }
 
 // Connect opens no socket. The first statement does that, within its own time limit.
 func (c *connector) Connect(context.Context) (driver.Conn, error) {
-	return &conn{connector: c, pragmas: map[string]string{}}, nil
+	return c.newConn(), nil
+}
+
+func (c *connector) newConn() *conn {
+	pragmas := map[string][]string{}
+	if c.foreignKeys != "" {
+		pragmas["foreign_keys"] = []string{"PRAGMA foreign_keys = " + c.foreignKeys}
+	}
+	return &conn{connector: c, pragmas: pragmas}
 }
 
 // limitTime adds the timeout to a context that has no deadline.

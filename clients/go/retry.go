@@ -163,9 +163,9 @@ func (c *conn) openDatabase(s *socket) (err error) {
 	}
 	open := newFrame(requestOpen).putText(c.connector.database).putWord(0).putText("").finish()
 	_, err = s.call(open, answerDatabase)
-	for _, pragma := range c.pragmas {
-		if err == nil {
-			_, err = s.call(encodeExec(pragma), answerResult)
+	for _, pragmas := range c.pragmas {
+		for i := 0; i < len(pragmas) && err == nil; i++ {
+			_, err = s.call(encodeExec(pragmas[i]), answerResult)
 		}
 	}
 	return err

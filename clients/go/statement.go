@@ -195,7 +195,7 @@ func classifyPragma(tokens []string) (_ effect, setting string) {
 			return effectWrite, ""
 		}
 	case "busy_timeout", "case_sensitive_like", "foreign_keys", "ignore_check_constraints",
-		"legacy_alter_table", "query_only", "recursive_triggers":
+		"legacy_alter_table", "query_only", "recursive_triggers", "secure_delete":
 		if hasValue {
 			return effectRead, name
 		}

@@ -131,8 +131,7 @@ func (e encoder) putValue(value driver.Value) (encoder, byte) {
 		}
 		return e.putBlob(value), valueBlob
 	case time.Time:
-		// In UTC the order of the texts is the order of the times.
-		return e.putText(value.UTC().Format(timeLayout)), valueText
+		return e.putText(value.Format(timeLayout)), valueText
 	}
 	return e, 0
 }
@@ -234,8 +233,8 @@ func parseTime(text string) driver.Value {
 		"2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05",
 		"2006-01-02 15:04Z07:00", "2006-01-02 15:04", "2006-01-02",
 	} {
-		if parsed, err := time.Parse(layout, spaced); err == nil {
-			return parsed.UTC()
+		if parsed, err := time.ParseInLocation(layout, spaced, time.UTC); err == nil {
+			return parsed
 		}
 	}
 	return text

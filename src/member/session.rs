@@ -404,7 +404,7 @@ impl Session {
             let mut work = Work::new(statement, params, Surplus::Refused, request, cancel, sink);
             work.is_whole =
                 self.is_single_request && had_no_transaction && work.verb.counts_changes();
-            work.key_actions = self.foreign_keys.actions;
+            work.keys.actions = self.foreign_keys.actions.clone();
             work
         });
 
@@ -465,6 +465,8 @@ impl Session {
             // This is the ROLLBACK of a transaction that the node has rolled back already.
             return Ok(Draft::new(Answer::Done(Ran::default(), work.sink)));
         }
+
+        self.follow_choice_of_keys(&mut work);
 
         let mut route = if self.own.is_some() {
             Route::Own

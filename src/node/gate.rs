@@ -312,7 +312,7 @@ impl NodeGate {
                     }
                     HEARTBEAT_EVERY
                 }
-                Err(error) if !was_replaced && self.exits_for(&error) => return Err(error),
+                Err(error) if !was_replaced && self.exits_for(&error).await => return Err(error),
                 Err(error) => {
                     self.has_started.store(true, Ordering::Relaxed);
                     why = explain(&error, was_replaced).unwrap_or(why);
@@ -345,12 +345,19 @@ impl NodeGate {
         Ok(())
     }
 
-    fn exits_for(&self, error: &Error) -> bool {
+    async fn exits_for(&self, error: &Error) -> bool {
+        const ANY_TABLE: &str = "SELECT 1 FROM sqlite_schema WHERE tbl_name NOT GLOB '_quire_*'";
+
         let schema = &self.member.config().schema;
         let is_behind = matches!(error.root(), Error::NodeBehind);
         let waits = schema.when_gate_fails == WhenBehind::Wait
             || is_behind && schema.when_behind == WhenBehind::Wait;
-        !waits && !self.has_started.load(Ordering::Relaxed)
+        if waits || self.has_started.load(Ordering::Relaxed) {
+            return false;
+        }
+        // After the loss of a cluster, a restore brings a database on which no old update runs.
+        let tables = self.read_here::<i64>(ReadLevel::Linearizable, ANY_TABLE).await;
+        tables.is_none_or(|tables| !tables.is_empty())
     }
 
     async fn version_here(&self, level: ReadLevel) -> Option<u64> {

@@ -33,6 +33,7 @@ use quire_store::pages::PagesError;
 
 mod batch;
 mod changes;
+mod client_functions;
 mod commit_veto;
 mod concurrent;
 mod counters;
@@ -41,6 +42,7 @@ mod erasure;
 mod error;
 pub(crate) mod foreign_keys;
 mod imported;
+mod lost_rows;
 mod migration;
 mod once;
 mod open;
@@ -66,6 +68,8 @@ use concurrent::transcript::Transcriber;
 use counters::SeededCounters;
 use cursor::Cursor;
 use error::{rewound, timed_out, with_cause};
+use foreign_keys::KeyRules;
+use lost_rows::LostRows;
 use rows::{RefusalNotingSink, step_all, tell_columns};
 
 pub use batch::BatchStatement;
@@ -137,10 +141,11 @@ pub struct Connection {
     schema_version: AtomicI64,
     /// A schema version, and true if that schema has the conflict rule FAIL.
     fail_in_schema: Cell<Option<(i64, bool)>>,
-    /// Set once `PRAGMA secure_delete` is on.
+    /// Set once the node has turned `PRAGMA secure_delete` on.
     zeroes_freed: Cell<bool>,
-    /// Set while the client may believe that foreign keys are off.
-    foreign_keys_uncertain: Cell<bool>,
+    key_rules: RefCell<Option<KeyRules>>,
+    lost_rows: LostRows,
+    client_functions: RefCell<Vec<client_functions::Signature>>,
 }
 
 impl Connection {
@@ -266,6 +271,7 @@ impl Connection {
         // interrupted that, SQLite would silently keep incomplete statistics.
         let prepare = |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
         let statement = prepare(sql)?;
+        self.refuse_client_functions(sql)?;
 
         let is_valid = |sql: &str| match prepare(sql) {
             Ok(_) => Ok(true),
@@ -297,6 +303,7 @@ impl Connection {
         }
         self.follow_statistics()?;
         self.follow_schema(sql)?;
+        self.watch_lost_rows(sql)?;
 
         if Verb::of(sql) == Verb::Select {
             return Ok(Cow::Borrowed(sql));
@@ -326,6 +333,9 @@ impl Connection {
         if let Some(instead) = self.switch_foreign_keys(sql)? {
             return Ok(Cow::Borrowed(instead));
         }
+        if let Some(instead) = self.note_client_function(sql)? {
+            return Ok(Cow::Borrowed(instead));
+        }
         if let Some(index) = CreateIndex::parse(sql) {
             // This may load the schema, which the budget of steps must not interrupt.
             return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
@@ -333,6 +343,9 @@ impl Connection {
         self.statistics.note_statement(sql);
         if let Some(widened) = self.widen_optimize(sql)? {
             return Ok(Cow::Owned(widened));
+        }
+        if let Some(instead) = self.follow_secure_delete(sql) {
+            return Ok(Cow::Borrowed(instead));
         }
         let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
         if let Some(timeout) = replaced.busy_timeout {
@@ -494,6 +507,7 @@ impl Connection {
         if self.is_autocommit() {
             self.end_transcript();
             self.numbering.end_transaction();
+            self.end_lost_rows();
         }
     }
 
@@ -537,7 +551,7 @@ impl Connection {
             // A client that has used up its memory must still be able to end its transaction.
             heap::unlimited(|| self.with_prepared(sql, step))
         } else {
-            self.with_prepared(sql, step)
+            self.keeping_children(sql, || self.with_prepared(sql, step))
         }
     }
 
@@ -589,13 +603,14 @@ impl Connection {
             self.numbering.note_schema_change();
         }
         self.protect_keys(sql)?;
-        self.refusing_uncertain_actions(sql, || {
+        let step = || {
             if self.records(sql) {
                 self.step_recorded(sql, statement, sink)
             } else {
                 self.step_writing(sql, statement, sink)
             }
-        })
+        };
+        self.following_lost_rows(sql, || self.refusing_uncertain_actions(sql, step))
     }
 
     /// Turns an error after the commit into success. SQLite can run out of memory or temporary
@@ -670,6 +685,10 @@ impl Connection {
             error.cause.as_deref()
         {
             error.message = cause.to_string();
+        }
+
+        if error.code == ffi::SQLITE_CONSTRAINT_COMMITHOOK {
+            error = SqlError::new(ffi::SQLITE_CONSTRAINT_FOREIGNKEY, &self.commit_veto.reason());
         }
 
         if let Some(what) = self.guard.notes().denied {

@@ -39,6 +39,8 @@ pub struct Notes {
     pub denied: Option<String>,
     /// Value of `PRAGMA busy_timeout = N`: the longest time the session waits for the write slot.
     pub busy_timeout: Option<Duration>,
+    /// Tables that the statement must not analyze.
+    unanalyzed: Vec<String>,
 }
 
 /// Functions with answers that depend on the session's earlier statements.
@@ -351,6 +353,11 @@ impl Guard {
         self.note(|notes| notes.busy_timeout = Some(timeout));
     }
 
+    /// Makes SQLite leave out these tables if the next statement runs ANALYZE.
+    pub(crate) fn skip_analysis_of(&self, tables: Vec<String>) {
+        self.note(|notes| notes.unanalyzed = tables);
+    }
+
     /// Allows everything while `internal` is set, for statements of the node itself.
     pub(crate) fn set_internal(&self, internal: bool) {
         self.seen.internal.store(internal, Ordering::Relaxed);
@@ -375,6 +382,7 @@ impl Guard {
                 Verdict::Deny("a statement that is nested this deeply".to_owned())
             }
             _ if needed > self.permission() => Verdict::Deny(lacks(needed)),
+            Verdict::Allow if self.is_unwanted_analysis(&context.action) => Verdict::Ignore,
             // SQLite reports `CREATE TABLE temp.t` as `CreateTable`, not as `CreateTempTable`.
             Verdict::Allow if context.database_name == Some("temp") && creates(&context.action) => {
                 Verdict::Own { keeps: true }
@@ -392,6 +400,11 @@ impl Guard {
                 Authorization::Deny
             }
         }
+    }
+
+    fn is_unwanted_analysis(&self, action: &AuthAction<'_>) -> bool {
+        matches!(action, AuthAction::Analyze { table_name }
+            if self.notes().unanalyzed.iter().any(|it| it == table_name))
     }
 
     pub(super) fn own(&self, keeps: bool) -> Authorization {

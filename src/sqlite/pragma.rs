@@ -63,7 +63,6 @@ const DECIDED: &[(&str, &str)] = &[
     ("mmap_size", "SELECT 0 AS mmap_size"),
     ("page_size", ""),
     ("read_uncommitted", ""),
-    ("secure_delete", "PRAGMA secure_delete"),
     ("shrink_memory", ""),
     ("soft_heap_limit", "PRAGMA soft_heap_limit"),
     ("synchronous", ""),
@@ -89,6 +88,7 @@ const FIXED: &[(&str, bool)] = &[
 
 pub(crate) const FOREIGN_KEYS: &str = "foreign_keys";
 pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
+pub(crate) const SECURE_DELETE: &str = "secure_delete";
 
 /// Boolean PRAGMAs that each session may set for itself, with their value on a new connection.
 /// The order must stay, because Hrana's batons carry [`Setting::bit`].
@@ -100,6 +100,7 @@ const SESSION: &[(&str, bool)] = &[
     ("legacy_alter_table", false),
     ("query_only", false),
     ("recursive_triggers", false),
+    (SECURE_DELETE, false),
 ];
 
 /// Limit for `PRAGMA cache_size`, in pages, or in KiB for a negative value.
@@ -189,16 +190,46 @@ pub(crate) fn replace(sql: &str) -> Option<Replaced> {
     Some(Replaced { sql: Cow::Borrowed(question), busy_timeout: None })
 }
 
-/// By default, `PRAGMA optimize` looks at the tables that its own connection has queried. But
-/// queries run on other connections of the pool. Returns `None` for any other statement.
-pub(crate) fn optimize_all_tables(sql: &str) -> Option<String> {
-    const DEFAULT_MASK: u64 = 0xfffe;
+/// A `PRAGMA optimize` that looks at all tables. By default, SQLite looks only at those that its
+/// own connection has queried. But queries run on other connections of the pool.
+pub(super) struct Optimize {
+    /// The statement up to its argument.
+    head: String,
+    mask: u64,
+}
+
+impl Optimize {
+    const DEFAULT: u64 = 0xfffe;
+    const ONLY_LISTS: u64 = 1;
     const ALL_TABLES: u64 = 0x1_0000;
 
-    let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("optimize"))?;
-    let mask = if pragma.argument.is_some() { pragma.unsigned_number()? } else { DEFAULT_MASK };
-    let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
-    Some(format!("PRAGMA {schema}optimize = {}", mask | ALL_TABLES))
+    pub(super) fn parse(sql: &str) -> Option<Optimize> {
+        let pragma = Pragma::parse_exact(sql).filter(|pragma| pragma.is("optimize"))?;
+        let mask = pragma.argument.map_or(Some(Optimize::DEFAULT), |_| pragma.unsigned_number())?;
+        let schema = pragma.schema.map(|name| quoted(name) + ".").unwrap_or_default();
+        Some(Optimize {
+            head: format!("PRAGMA {schema}optimize"),
+            mask: mask | Optimize::ALL_TABLES,
+        })
+    }
+
+    pub(super) fn only_lists(&self) -> bool {
+        self.mask & Optimize::ONLY_LISTS != 0
+    }
+
+    pub(super) fn text(&self) -> String {
+        format!("{} = {}", self.head, self.mask)
+    }
+
+    /// Returns the statement that answers with each ANALYZE that this one would run.
+    pub(super) fn listing(&self) -> String {
+        format!("{} = {}", self.head, self.mask | Optimize::ONLY_LISTS)
+    }
+
+    /// Returns the statement that does nothing.
+    pub(super) fn idle(&self) -> String {
+        format!("{} = 0", self.head)
+    }
 }
 
 /// True when `sql` names a PRAGMA that checks the database, or that PRAGMA's table.
@@ -259,7 +290,14 @@ impl Setting {
 pub(crate) fn setting(sql: &str) -> Option<Setting> {
     let pragma = Pragma::parse_after_explain(sql)?;
     let at = SESSION.iter().position(|(name, _)| pragma.is(name))?;
-    Some(Setting { at, is_on: pragma.boolean()? })
+    let is_fast = pragma.is(SECURE_DELETE) && is_any(pragma.argument?, &["fast"]);
+    Some(Setting { at, is_on: is_fast || pragma.boolean()? })
+}
+
+/// True when `sql` sets a value, and answers with a row that a request without rows may ignore.
+pub(crate) fn echoes_value(sql: &str) -> bool {
+    Verb::of(sql) == Verb::Pragma
+        && (replace(sql).is_some() || setting(sql).is_some_and(|it| it.name() == SECURE_DELETE))
 }
 
 /// Returns the mode that `PRAGMA auto_vacuum = ..` asks for.

@@ -56,6 +56,9 @@ pub enum Stored {
 }
 
 impl Stored {
+    /// Stands for the fingerprint in the `Failure` that replaces a transaction's large outcome.
+    pub(crate) const OF_TRANSACTION: u64 = 0;
+
     /// Encodes the result. Fails if it is too large to be stored.
     pub fn encode(&self) -> Result<Vec<u8>, SqlError> {
         let mut out = vec![LAYOUT];

@@ -256,13 +256,57 @@ fn query_only_does_not_keep_a_transaction_from_being_remembered() {
     assert_eq!(fails(&writer, "DELETE FROM t").code, ffi::SQLITE_READONLY);
 }
 
+/// Limits under which even a new id can be deleted.
+fn at_any_age() -> Retention {
+    Retention { kept_at_least: Duration::ZERO, ..Retention::default() }
+}
+
+/// A burst of writes must not make a repeat run twice. Large answers go, and their ids stay.
+#[test]
+fn an_id_outlasts_any_number_of_later_requests_for_two_minutes() {
+    let (_replicas, writer) = replicas();
+    let retention =
+        Retention { bytes_max: limits::REQUEST_SMALLEST_BYTES * 20, ..Retention::default() };
+    let at = |id: u8, second: u64| Request {
+        retention,
+        now: NOW + Duration::from_millis(second * 1000 + u64::from(id)),
+        ..first(id)
+    };
+    let small = "INSERT INTO t(b) VALUES(NULL)";
+    let large = "INSERT INTO t(b) VALUES(NULL) RETURNING zeroblob(1000)";
+    let ids = || one(&writer, "SELECT count(*) FROM _quire_requests");
+
+    // Ten ids fit, so they outlast their answers also after two minutes.
+    once(&writer, &at(0, 0), small).unwrap();
+    for id in 1..10 {
+        once(&writer, &at(id, u64::from(id) * 60), large).unwrap();
+    }
+    once(&writer, &at(0, 600), small).unwrap();
+    let error = once(&writer, &at(1, 600), large).unwrap_err();
+    assert_eq!(error.code, Request::FORGOTTEN);
+    assert!(error.message.contains("was executed"), "{error}");
+    assert_eq!((ids(), one(&writer, "SELECT count(*) FROM t")), ("10".into(), "10".into()));
+
+    for id in 10..110 {
+        once(&writer, &at(id, 700), small).unwrap();
+    }
+    once(&writer, &at(10, 819), small).unwrap();
+    assert_eq!(one(&writer, "SELECT count(*) FROM t"), "110");
+
+    // Then the table shrinks to its limit again.
+    for id in 110..140 {
+        once(&writer, &at(id, 821), small).unwrap();
+    }
+    assert_eq!(ids(), "30");
+}
+
 /// `_quire_requests` keeps the newest requests, up to a number of bytes and an age.
 #[test]
 fn what_is_remembered_has_a_bound() {
     let (mut replicas, writer) = replicas();
     let each = limits::REQUEST_OVERHEAD_BYTES + 34;
     let kept_for = Duration::from_secs(3600);
-    let retention = Retention { bytes_max: each * 10, kept_for, bytes_min: 0 };
+    let retention = Retention { bytes_max: each * 10, kept_for, bytes_min: 0, ..at_any_age() };
     let at = |id: u8, second: u64| {
         let now = NOW + Duration::from_millis(second * 1000 + u64::from(id));
         Request { retention, now, ..first(id) }
@@ -271,14 +315,15 @@ fn what_is_remembered_has_a_bound() {
         once(&writer, &at(id, 0), "INSERT INTO t(b) VALUES(1) ON CONFLICT DO NOTHING").unwrap();
     }
     let ids = "SELECT hex(substr(id, 1, 1)) FROM _quire_requests ORDER BY position";
+    // The rows are counted only now and then, so one more may stay.
     let kept = query(&writer, ids);
-    assert_eq!((kept.len(), kept[0][0].as_str(), kept[9][0].as_str()), (10, "5A", "63"));
-    // To make room for a large result, several small results are deleted.
+    assert_eq!((kept.len(), kept[0][0].as_str(), kept[10][0].as_str()), (11, "59", "63"));
+    // A large result takes the room of other results, and not of their ids.
     let large = "INSERT INTO t(b) VALUES(2) RETURNING zeroblob(800)";
     once(&writer, &at(100, 0), large).unwrap();
-    assert_eq!(query(&writer, ids).len(), 4);
+    assert_eq!(query(&writer, ids).len(), 10);
     // The old requests are deleted after an hour.
-    for (id, left) in [(101, 1), (102, 2), (103, 3)] {
+    for (id, left) in [(101, 7), (102, 4), (103, 3)] {
         once(&writer, &at(id, 3601), "DELETE FROM t WHERE 0").unwrap();
         assert_eq!(query(&writer, ids).len(), left);
     }
@@ -291,7 +336,7 @@ fn what_is_remembered_has_a_bound() {
 #[test]
 fn a_repeat_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
-    let retention = Retention { bytes_max: 400, ..Retention::default() };
+    let retention = Retention { bytes_max: 400, ..at_any_age() };
     let at = |id: u8, second: u64, age: u64| Request {
         retention,
         now: NOW + Duration::from_millis(second * 1000 + u64::from(id)),
@@ -324,7 +369,7 @@ fn a_repeat_that_comes_too_late_is_refused() {
 #[test]
 fn a_first_sending_that_comes_too_late_is_refused() {
     let (replicas, writer) = replicas();
-    let retention = Retention { bytes_max: 400, ..Retention::default() };
+    let retention = Retention { bytes_max: 400, ..at_any_age() };
     let at = |id: u8, second: u64| Request {
         retention,
         now: NOW + Duration::from_secs(second),
@@ -347,8 +392,12 @@ fn a_first_sending_that_comes_too_late_is_refused() {
 #[test]
 fn the_id_of_a_follower_is_stored_as_in_the_sample() {
     let (_replicas, writer) = replicas();
-    let retention =
-        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
+    let retention = Retention {
+        bytes_max: 4 << 20,
+        kept_for: Duration::from_secs(60),
+        bytes_min: 0,
+        ..at_any_age()
+    };
     let request = Request { retention, after: Some(0), ..first(1) };
     let sql = "INSERT INTO t(b) VALUES('tea') RETURNING a, b";
     let (_, answered) = once_with(&writer, &request, sql, &[]).unwrap();
@@ -368,8 +417,12 @@ fn the_id_of_a_follower_is_stored_as_in_the_sample() {
 #[test]
 fn the_ids_of_followers_live_for_a_minute() {
     let (_replicas, writer) = replicas();
-    let retention =
-        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
+    let retention = Retention {
+        bytes_max: 4 << 20,
+        kept_for: Duration::from_secs(60),
+        bytes_min: 0,
+        ..at_any_age()
+    };
     let of_follower = |id: u8| Request { retention, after: Some(0), ..first(id) };
     let sql = "INSERT INTO t(b) VALUES(NULL)";
     once(&writer, &first(100), sql).unwrap();
@@ -425,7 +478,7 @@ fn no_clock_that_jumps_makes_a_request_forgotten() {
 #[test]
 fn the_next_leader_goes_on_where_the_last_one_stopped() {
     let (replicas, writer) = replicas();
-    let retention = Retention { bytes_max: 400, ..Retention::default() };
+    let retention = Retention { bytes_max: 400, ..at_any_age() };
     let at = |id: u8, second: u64| Request {
         retention,
         now: NOW + Duration::from_secs(second),

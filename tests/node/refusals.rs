@@ -61,7 +61,7 @@ fn settings_that_the_node_decides_are_accepted_and_change_nothing() {
         ("pragma \"journal_mode\" = 'persist';", "delete"),
         ("PRAGMA locking_mode=EXCLUSIVE", "normal"),
         ("PRAGMA mmap_size=1000000", "0"),
-        ("PRAGMA secure_delete=ON", "0"),
+        ("PRAGMA secure_delete=OFF", "0"),
         ("PRAGMA journal_size_limit=67108864", "-1"),
         ("PRAGMA wal_autocheckpoint=10", "1000"),
         ("PRAGMA threads=4", "0"),

@@ -90,4 +90,5 @@ mod rebuilds;
 mod sections;
 mod support;
 mod tables;
+mod unregistered;
 mod wait;

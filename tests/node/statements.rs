@@ -1,8 +1,10 @@
 //! Single statements on a leader and a follower: their results, counters, parameters and columns,
 //! and what happens when a statement is stopped or fails.
 
+mod drops;
 mod memory;
 mod sessions;
+mod settings;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -32,7 +32,7 @@ from sqlite3 import (
 )
 
 from .connection import LEGACY_TRANSACTION_CONTROL, Connection, Cursor
-from .errors import CallbackIgnored, NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
+from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .paths import redirect
 
 __all__ = [
@@ -42,7 +42,7 @@ __all__ = [
     "OutcomeUnknown", "PrepareProtocol", "ProgrammingError", "Row", "SessionLost", "Time",
     "TimeFromTicks", "Timestamp", "TimestampFromTicks", "TransactionRolledBack", "Warning",
     "apilevel", "connect", "paramstyle", "register_adapter", "register_converter",
-    "sqlite_version", "sqlite_version_info", "threadsafety", "CallbackIgnored", "redirect",
+    "sqlite_version", "sqlite_version_info", "threadsafety", "redirect",
 ]
 
 apilevel = "2.0"

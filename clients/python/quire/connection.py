@@ -79,10 +79,13 @@ class Connection(_LikeSqlite3):
     - `foreign_keys`: enforces foreign keys. They are off by default, as in `sqlite3`.
     - `create`: creates a missing database. With false, a missing database is an error.
     - `read`: the read level, `linearizable` or `lease`. The default is that of the database.
+    - `node_functions`: names, with commas between them, for which the node's function may take the
+      place of the one from `create_function`.
     - `ca_file`, `cert_file`, `key_file`: PEM files for TLS. `ssl_context` replaces all three.
     - `token_file` or `token`: the user's token.
 
-    The URL may name the four files too, as in `?ca_file=ca.pem`. A keyword takes precedence.
+    The URL may have `node_functions` and the four files too, as in `?ca_file=ca.pem`. A keyword
+    takes precedence.
     It may also name members, as in `quire://a:9001/shop?host=b:9002&host=c:9003`.
     """
 
@@ -101,6 +104,7 @@ class Connection(_LikeSqlite3):
         foreign_keys: bool = False,
         create: bool = True,
         read: str | None = None,
+        node_functions: str | None = None,
         ca_file: Path | None = None,
         cert_file: Path | None = None,
         key_file: Path | None = None,
@@ -117,9 +121,12 @@ class Connection(_LikeSqlite3):
         self._autocommit = _check_autocommit(autocommit)
         self._thread = threading.get_ident() if check_same_thread else None
         self._lock = threading.RLock()
-        settings = [f"PRAGMA busy_timeout = {int(timeout * 1000)}"]
-        if not foreign_keys:
-            settings.append("PRAGMA foreign_keys = OFF")
+        in_url = options.pop("node_functions", "")
+        self._node_functions = {name.strip().lower() for name in (node_functions or in_url).split(",")}
+        settings = [
+            f"PRAGMA busy_timeout = {int(timeout * 1000)}",
+            f"PRAGMA foreign_keys = {'ON' if foreign_keys else 'OFF'}",
+        ]
         files = dict(ca_file=ca_file, cert_file=cert_file, key_file=key_file, token_file=token_file)
         files = options | {key: path for key, path in files.items() if path is not None}
         credentials = Credentials(**files, token=token, ssl_context=ssl_context)
@@ -278,7 +285,7 @@ class Connection(_LikeSqlite3):
                 self.rollback()
 
     def create_function(self, *arguments, **keywords) -> None:
-        """SQL calls the node's function of this name. If there is none, that statement fails."""
+        """A statement that calls the function fails, unless `node_functions` has its name."""
         functions.create_function(self, *arguments, **keywords)
 
     def create_aggregate(self, *arguments, **keywords) -> None:

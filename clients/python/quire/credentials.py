@@ -15,8 +15,8 @@ from . import wire
 
 Path = str | os.PathLike
 
-# Options that a URL may have.
 FILE_OPTIONS = ("ca_file", "cert_file", "key_file", "token_file")
+_URL_OPTIONS = (*FILE_OPTIONS, "host", "node_functions")
 
 
 def refuse_token(text: str) -> None:
@@ -44,9 +44,9 @@ def _parse_query(query: str) -> tuple[list[str], dict[str, str]]:
     options = {}
     for option in filter(None, query.split("&")):
         key, _, value = option.partition("=")
-        if key not in ("host", *FILE_OPTIONS) or not value:
+        if key not in _URL_OPTIONS or not value:
             raise ProgrammingError(
-                f"{option!r} is not valid in a URL: use a keyword, or {', '.join(FILE_OPTIONS)}, host"
+                f"{option!r} is not valid in a URL: use a keyword, or {', '.join(_URL_OPTIONS)}"
             )
         if key == "host":
             hosts.append(urllib.parse.unquote(value))

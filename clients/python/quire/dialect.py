@@ -19,6 +19,7 @@ _URL_OPTIONS = {
     "timeout": float,
     "failover_timeout": float,
     "read": str,
+    "node_functions": str,
     "foreign_keys": util.asbool,
     "create": util.asbool,
     "isolation_level": str,

@@ -42,10 +42,6 @@ class SessionLost(sqlite3.OperationalError):
     sqlite_errorname = "SQLITE_ABORT"
 
 
-class CallbackIgnored(RuntimeWarning):
-    """SQL will call the node's function of this name, and not the one from `create_function`."""
-
-
 class Refused(sqlite3.DatabaseError):
     """The node has refused a request of `quire.events`. Nothing was changed."""
 

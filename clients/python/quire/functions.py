@@ -1,15 +1,14 @@
 """`create_function` and its kin. SQL runs on the node, so only the node's functions can be used.
 
-Invariant: the node's function never replaces a program's own callback in silence. If the node has
-none, only the statements that call it fail, because libraries register many that are never used.
+Invariant: the node's function replaces a program's own callback only if both are known to agree, or
+if the user has said so. Only the statements that call such a name fail, because libraries register
+many functions that are never used.
 """
 
+import sqlite3
 import sys
-import warnings
 from sqlite3 import NotSupportedError
 from typing import TYPE_CHECKING
-
-from .errors import CallbackIgnored
 
 if TYPE_CHECKING:
     from .connection import Connection
@@ -61,15 +60,29 @@ def _accept(connection: "Connection", kind: str, name: str, count: int, callback
     if not any(is_of_kind for (is_of_kind,) in found):
         raise NotSupportedError(f"{_REASON}, and the node's {name}() is no {kind}")
 
-    # The node's functions of these names are made to answer as peewee's do.
-    if name in ("date_part", "date_trunc") and getattr(callback, "__module__", "") == "peewee":
-        return
-
-    # SQLAlchemy registers these by itself, whether or not the program uses them.
     caller = sys._getframe(3).f_globals.get("__name__", "")
-    if name in ("regexp", "floor") and caller == "sqlalchemy.dialects.sqlite.pysqlite":
-        return
+    if name.lower() not in connection._node_functions and not _is_known_equal(name, callback, caller):
+        _withhold(connection, name, count)
 
-    # The warning names the line of the program, so Python shows it once, and not for each connection.
-    message = f"SQL will call the node's own {name}(), and not this callback: check that both agree"
-    warnings.warn(message, CallbackIgnored, stacklevel=4)
+
+def _is_known_equal(name: str, callback: object, caller: str) -> bool:
+    """True for the functions of libraries that the node's own are made to agree with."""
+    if getattr(callback, "__module__", "") == "peewee":
+        return name in ("date_part", "date_trunc")
+    if caller == "sqlalchemy.dialects.sqlite.pysqlite":
+        return name in ("regexp", "floor")
+    return caller == "django.db.backends.sqlite3._functions"
+
+
+def _withhold(connection: "Connection", name: str, count: int) -> None:
+    """Makes the node refuse each statement of this connection that calls its function `name`."""
+    signature = f"{name.lower()}({count})".replace("'", "''")
+    try:
+        connection._use(lambda session: session.query(f"PRAGMA quire_client_function = '{signature}'"))
+    except sqlite3.DatabaseError as error:
+        if getattr(error, "sqlite_errorcode", None) != sqlite3.SQLITE_AUTH:
+            raise
+        raise NotSupportedError(
+            f"{_REASON}, and a node before 0.18 would call its own {name}(): upgrade the nodes, or "
+            f"add node_functions={name} to the URL if that gives the same answers"
+        ) from None

@@ -1,10 +1,12 @@
 """Sends a program that insists on a SQLite file to a database of a cluster.
 
-Invariant: a path that is not mapped opens its file, with the arguments unchanged.
+Invariant: a path that is not mapped opens its file, with the arguments unchanged. `sqlite3` never
+opens one that is mapped.
 """
 
 import os
 import sqlite3
+import sys
 import urllib.parse
 from collections.abc import Mapping
 from typing import Any
@@ -35,14 +37,25 @@ def redirect(urls: Mapping[Any, str], **options: Any) -> None:
     by_path = {os.path.realpath(os.fsdecode(path)): url for path, url in urls.items()}
     open_file = sqlite3.connect
 
-    def connect(database: Any, *arguments: Any, **keywords: Any) -> Any:
-        given = dict(zip(_POSITIONAL, arguments, strict=False)) | keywords
+    def find(database: Any) -> tuple[str | None, str]:
         path, mode = _split_uri(os.fsdecode(database))
-        url = by_path.get(os.path.realpath(path))
-        if url is None or mode == "memory":
-            return open_file(database, *arguments, **keywords)
-        return _open(url, mode, given | options)
+        return None if mode == "memory" else by_path.get(os.path.realpath(path)), mode
 
+    def connect(database: Any, *arguments: Any, **keywords: Any) -> Any:
+        url, mode = find(database)
+        if url is None:
+            return open_file(database, *arguments, **keywords)
+        return _open(url, mode, dict(zip(_POSITIONAL, arguments, strict=False)) | keywords | options)
+
+    def refuse_file(event: str, arguments: tuple[Any, ...]) -> None:
+        if event == "sqlite3.connect" and find(arguments[0])[0] is not None:
+            raise sqlite3.NotSupportedError(
+                f"{arguments[0]!r} is redirected to Quire, but this call would open a local file: "
+                "call quire.redirect before the program's imports, and pass a class as "
+                "sqlite3.connect(path, factory=TheClass)"
+            )
+
+    sys.addaudithook(refuse_file)
     for module in (sqlite3, sqlite3.dbapi2):
         vars(module)["connect"] = connect
 

@@ -174,10 +174,9 @@ class Session:
         """Refuses a write that the program may take for a part of its failed transaction.
 
         With `sqlite3`, a program can add a missing parent after a failed commit, and commit again.
-        Here that second commit would store the parent alone. One refusal tells the program so.
+        Here that second commit would store the parent alone.
         """
         if self._commit_error is not None and self._seems_open:
-            self._seems_open = False
             raise TransactionRolledBack(f"{self._commit_error[1]}: call rollback() first")
 
     def begin_later(self) -> None:
@@ -342,6 +341,9 @@ class Session:
         if (statement.kind, statement.name) == (Kind.MAINTENANCE, "vacuum"):
             return self._vacuum(link, request)
         answer = self._call(link, statement, request)
+        if (statement.kind, statement.name) == (Kind.SETTING, "foreign_keys"):
+            # A node takes an ON after an OFF for a return to its default. In `sqlite3` it is a choice.
+            link.call(request)
         if statement.kind is Kind.SETTING:
             self._settings[statement.name] = statement.text
         elif statement.name == "auto_vacuum":

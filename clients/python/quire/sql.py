@@ -35,6 +35,7 @@ _SESSION_PRAGMAS = (
     "legacy_alter_table",
     "query_only",
     "recursive_triggers",
+    "secure_delete",
 )
 
 
@@ -204,6 +205,9 @@ def _classify_pragma(words: list[str]) -> tuple[Kind, str]:
     name, has_value = _unquote(words[0]) if words else "", len(words) > 1
     if has_value and name in _SESSION_PRAGMAS:
         return Kind.SETTING, name
+    if has_value and name == "quire_client_function":
+        # Each function is a setting of its own.
+        return Kind.SETTING, " ".join(words)
     if has_value and name in ("user_version", "application_id"):
         return Kind.WRITE, ""
     if has_value and name == "auto_vacuum":

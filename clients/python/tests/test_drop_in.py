@@ -126,6 +126,7 @@ class DropIn(NodeTest):
             self.enterContext(mock.patch.object(module, "connect", sqlite3.connect))
         files = make_directory()
         path = files / "my shop.db"
+        imported_earlier = sqlite3.connect
         quire.redirect({path: self.url})
 
         def connect(*arguments, **keywords):
@@ -140,8 +141,20 @@ class DropIn(NodeTest):
         self.assertRaises(sqlite3.OperationalError, reader.execute, "DELETE FROM mapped")
         self.assertEqual(self.query("SELECT a FROM mapped"), [(1,)])
 
+        for unredirected in (sqlite3.Connection, Own, imported_earlier):
+            self.assertRaisesRegex(sqlite3.NotSupportedError, "is redirected", unredirected, path)
+
         connect(files / "other.db").execute("CREATE TABLE mapped(a)")
         self.assertEqual([file.name for file in files.iterdir()], ["other.db"])
+
+    def test_a_drop_cascades_once_the_program_has_turned_foreign_keys_on(self):
+        shop = self.connect()
+        shop.executescript(
+            "CREATE TABLE owner(id PRIMARY KEY); CREATE TABLE pet(owner REFERENCES owner ON DELETE CASCADE);"
+            "INSERT INTO owner VALUES (1); INSERT INTO pet VALUES (1);"
+            "PRAGMA foreign_keys = ON; DROP TABLE owner"
+        )
+        self.assertEqual(self.query("SELECT * FROM pet"), [])
 
     def test_a_callback_can_be_cleared_but_not_set(self):
         shop = self.connect()
@@ -151,7 +164,7 @@ class DropIn(NodeTest):
             self.assertRaises(quire.NotSupportedError, method, print, *rest)
 
     @needs("sqlalchemy")
-    def test_the_functions_of_sqlalchemy_cause_no_warning(self):
+    def test_the_functions_of_sqlalchemy_are_those_of_the_node(self):
         import sqlalchemy
 
         for module in (sqlite3, sqlite3.dbapi2):
@@ -160,7 +173,6 @@ class DropIn(NodeTest):
         quire.redirect({path: self.url})
         engine = sqlalchemy.create_engine(f"sqlite:///{path}")
         self.addCleanup(engine.dispose)
-        self.enterContext(warnings.catch_warnings(action="error", category=quire.CallbackIgnored))
         with engine.connect() as shop:
             self.assertEqual(shop.exec_driver_sql("SELECT floor(1.5), 'tea' REGEXP 'e'").one(), (1, 1))
         self.assertFalse(path.exists())

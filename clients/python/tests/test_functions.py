@@ -1,24 +1,38 @@
 """A program registers its SQL functions at each connect. It must start all the same."""
 
+import re
+
 import quire
 
 from .support import NodeTest
 
 
 class Functions(NodeTest):
-    def test_a_function_of_the_node_is_accepted_with_a_warning(self):
+    def test_the_node_does_not_stand_in_for_a_callback(self):
         shop = self.connect()
-        for register in [
-            lambda: shop.create_function("REGEXP", 2, print, deterministic=True),
-            lambda: shop.create_function(name="concat", narg=3, func=print),
-            lambda: shop.create_function("log", -1, print),
-            lambda: shop.create_aggregate("percentile", 2, object),
-            lambda: shop.create_window_function("median", 1, object),
-        ]:
-            with self.assertWarnsRegex(quire.CallbackIgnored, "the node's own") as caught:
-                register()
-            self.assertEqual(caught.filename, __file__)
+        shop.executescript("CREATE TABLE word(n); INSERT INTO word VALUES ('test'), ('contest')")
+        shop.create_function("REGEXP", 2, re.fullmatch, deterministic=True)
+        shop.create_function(name="concat", narg=3, func=print)
+        shop.create_function("log", -1, print)
+        shop.create_aggregate("percentile", 2, object)
         self.assertFalse(shop.in_transaction)
+        for is_link_new in (False, True):
+            if is_link_new:
+                shop._session.close()
+            for text in [
+                "DELETE FROM word WHERE n REGEXP 'test'",
+                "SELECT concat(n, 1, 2) FROM word",
+                "SELECT log(length(n)) FROM word",
+                "SELECT percentile(1, 25) FROM word",
+            ]:
+                self.assertRaisesRegex(quire.OperationalError, "node_functions=", shop.execute, text)
+        self.assertEqual(shop.execute("SELECT count(*) FROM word").fetchall(), [(2,)])
+
+    def test_the_url_can_choose_the_function_of_the_node(self):
+        shop = quire.connect(f"{self.url}?node_functions=percentile,REGEXP")
+        self.addCleanup(shop.close)
+        shop.create_function("regexp", 2, re.search)
+        shop.create_aggregate("percentile", 2, object)
         answer = shop.execute("SELECT 'tea' REGEXP 'e', percentile(value, 25) FROM generate_series(1, 4)")
         self.assertEqual(answer.fetchall(), [(1, 1.75)])
 

@@ -237,9 +237,15 @@ pub const REQUEST_RESULT_BYTES_MAX: usize = 64 << 10;
 /// Bytes that are counted for each remembered request, in addition to the size of its result.
 pub const REQUEST_OVERHEAD_BYTES: u64 = 128;
 
-/// Total size of a database's remembered requests: about 200,000 requests without rows. The oldest
-/// requests are forgotten first.
+/// Size of a remembered request without rows.
+pub const REQUEST_SMALLEST_BYTES: u64 = REQUEST_OVERHEAD_BYTES + 34;
+
+/// Total size of a database's remembered requests: about 200,000 requests without rows. Beyond it,
+/// the oldest large answers go first, and then the oldest ids.
 pub const REQUESTS_BYTES_MAX: u64 = 32 << 20;
+
+/// Age below which no request's id is forgotten.
+pub const REQUESTS_KEPT_AT_LEAST: Duration = Duration::from_secs(120);
 
 /// Age at which remembered requests are forgotten.
 pub const REQUESTS_KEPT_FOR: Duration = Duration::from_secs(60 * 60);

@@ -12,8 +12,8 @@ use super::error::DriverError;
 use super::{Client, Database, Options, ReadFrom};
 
 const KEYS: &str = "read (linearizable, lease, local), from (leader, any), timeout and \
-                    failover_timeout (5s, 500ms), connections (a number), request_ids, create, \
-                    strict and foreign_keys (true, false), ca_file, cert_file, key_file, \
+                    failover_timeout (5s, 500ms), connections (a number), request_ids, create \
+                    and foreign_keys (true, false), ca_file, cert_file, key_file, \
                     token_file, host";
 
 const DEFAULT_PORT: u16 = 9001;
@@ -36,15 +36,14 @@ impl Database {
     /// | `connections` | [`Options::connections_max`] |
     /// | `request_ids` | [`Options::request_ids`]: `true` or `false` |
     /// | `create` | [`Options::create`]: `true` or `false` |
-    /// | `strict` | [`Database::strict_parameters`]: `true` or `false` |
-    /// | `foreign_keys` | `false` switches foreign keys off |
+    /// | `foreign_keys` | sends `PRAGMA foreign_keys` with `true` or `false` on each connection |
     /// | `token_file` | the file with [`Options::token`] |
     /// | `ca_file` | turns TLS on, and trusts the certificates in this file; needs the feature `tls` |
     /// | `cert_file`, `key_file` | the client's own certificate and its key, with `ca_file` |
     /// | `host` | one more member |
     ///
     /// A member without a port has the port 9001. Values may be percent-encoded. The files are read
-    /// once, by this call. Python's `check_same_thread` is accepted, and changes nothing.
+    /// once, by this call. `strict=true` and Python's `check_same_thread` change nothing.
     ///
     /// # Errors
     ///
@@ -82,10 +81,10 @@ impl Database {
         let lists = [addresses].into_iter().chain(settings.hosts.iter().map(String::as_str));
         let members = lists.filter(|list| !list.is_empty()).flat_map(|list| list.split(','));
         let client = Client::new(members.map(with_port), options)?;
-        if settings.has_foreign_keys == Some(false) {
-            client.inner.pool.settings.note(name, "PRAGMA foreign_keys = OFF", false);
+        if let Some(is_on) = settings.has_foreign_keys {
+            client.inner.pool.settings.note(name, &format!("PRAGMA foreign_keys = {is_on}"), false);
         }
-        let database = client.database(name).strict_parameters(settings.is_strict);
+        let database = client.database(name);
         Ok(match settings.level {
             Some(level) => database.read_level(level),
             None => database,
@@ -99,7 +98,6 @@ struct Settings {
     level: Option<ReadLevel>,
     timeout: Option<Duration>,
     failover_timeout: Option<Duration>,
-    is_strict: bool,
     has_foreign_keys: Option<bool>,
     hosts: Vec<String>,
     token_file: Option<String>,
@@ -124,9 +122,9 @@ impl Settings {
             "connections" => options.connections_max = value.parse().map_err(|_| wrong())?,
             "request_ids" => options.request_ids = flag()?,
             "create" => options.create = flag()?,
-            "strict" => self.is_strict = flag()?,
             "foreign_keys" => self.has_foreign_keys = Some(flag()?),
             "check_same_thread" => {}
+            "strict" if flag()? => {}
             "host" => self.hosts.push(text()?),
             "token_file" => self.token_file = Some(text()?),
             "ca_file" => self.ca_file = Some(text()?),

@@ -56,7 +56,6 @@ pub struct Database {
     staleness_max: Option<Duration>,
     from: ReadFrom,
     pub(super) timeout: Duration,
-    is_strict: bool,
     /// Set only in the handle of a [`Session`](super::Session).
     pub(super) last_writes: Option<Arc<LastWrites>>,
 }
@@ -95,7 +94,6 @@ impl Database {
             staleness_max: None,
             from,
             timeout,
-            is_strict: false,
             last_writes: None,
         }
     }
@@ -127,13 +125,6 @@ impl Database {
     /// Sets the time limit of each call.
     pub fn timeout(mut self, timeout: Duration) -> Database {
         self.timeout = timeout;
-        self
-    }
-
-    /// Refuses a call that has fewer values than its SQL has parameters. By default such a
-    /// parameter is NULL, and the client logs a warning.
-    pub fn strict_parameters(mut self, is_strict: bool) -> Database {
-        self.is_strict = is_strict;
         self
     }
 
@@ -169,7 +160,7 @@ impl Database {
         params: impl IntoParams,
     ) -> Result<(Params, ParameterCount), DriverError> {
         let params = encode(sql, params)?;
-        let count = ParameterCount::check(sql, &params, self.is_strict)?;
+        let count = ParameterCount::check(sql, &params)?;
         Ok((params, count))
     }
 

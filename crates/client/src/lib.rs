@@ -209,6 +209,20 @@ impl Client {
         Client { inner: Arc::new(Inner { options, target, pool, counters }) }
     }
 
+    /// Makes a client that shares no connection with this one, and begins with its settings.
+    #[cfg(feature = "diesel")]
+    fn with_own_pool(&self) -> Client {
+        let Inner { options, target, pool, counters } = &*self.inner;
+        let client = Client::with_target(
+            options.clone(),
+            target.clone(),
+            counters.clone(),
+            pool.background(),
+        );
+        client.inner.pool.settings.copy_from(&pool.settings);
+        client
+    }
+
     /// Makes a client of one member, leader or not: for local reads, digests and administration. It
     /// never searches for the leader. It has its own connections and metrics.
     ///

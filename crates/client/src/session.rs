@@ -10,6 +10,8 @@
 //! own. So after a failed statement, a lost connection is [`DriverError::OutcomeUnknown`] even
 //! before COMMIT.
 //!
+//! After a COMMIT that SQLite has refused, nothing runs until ROLLBACK or BEGIN.
+//!
 //! Some statements leave state in their connection, such as a PRAGMA or a temporary table
 //! ([`sql::leaves_state`]). The session then keeps that connection too. If the connection is lost,
 //! later statements are refused, because they may depend on that state.
@@ -122,6 +124,9 @@ pub struct Session {
     /// True while the transaction is known to be open on the server. False after a statement has
     /// failed, because SQLite may then have ended the transaction.
     certain: bool,
+    /// Set after a COMMIT that SQLite has refused. The server has rolled back, but SQLite would not
+    /// have, so the caller's next statements may be meant for that transaction.
+    has_failed_commit: bool,
     /// The reason why the transaction was lost.
     cause: String,
 }
@@ -144,6 +149,7 @@ impl Session {
             open: None,
             has_state: false,
             certain: true,
+            has_failed_commit: false,
             cause: String::new(),
         }
     }
@@ -173,12 +179,12 @@ impl Session {
 
     /// Returns true when the caller's transaction has ended on the server.
     pub fn is_lost(&self) -> bool {
-        self.in_transaction() && self.open.is_none()
+        self.in_transaction() && (self.open.is_none() || self.has_failed_commit)
     }
 
     /// Rolls an open transaction back by closing its connection.
     pub fn abandon(&mut self) {
-        (self.begun, self.open) = (OpenTransaction::No, None);
+        (self.begun, self.open, self.has_failed_commit) = (OpenTransaction::No, None, false);
     }
 
     /// Lets statements run again after the session has lost its connection, and with it its PRAGMAs
@@ -206,6 +212,10 @@ impl Session {
         params: Params,
     ) -> Result<ExecResult, DriverError> {
         let op = Op::Exec(sql.into(), params);
+        let begins = || sql::pieces(sql).next().and_then(|it| sql::control(it.text));
+        if self.has_failed_commit && begins() == Some(Control::Begin) {
+            (self.begun, self.has_failed_commit) = (OpenTransaction::No, false);
+        }
         if self.is_lost() {
             return self.end_lost(sql);
         }
@@ -456,6 +466,8 @@ impl Session {
                     if self.exchange(&mut lent, &rollback).await.is_ok() {
                         self.keep(lent, OpenTransaction::No);
                     }
+                    (self.begun, self.has_failed_commit) = (before, true);
+                    self.cause = format!("its COMMIT failed ({error})");
                 } else if alone || (after == before && !commits()) {
                     self.keep(lent, before);
                 } else {
@@ -508,14 +520,17 @@ impl Session {
             sql::control(piece.text)
                 .filter(|it| *it != Control::Rollback || sql::is_bare_end(piece.text))
         };
-        let mut controls = sql::pieces(sql).map(control);
+        let controls = sql::pieces(sql).map(control);
         let only_controls = controls.clone().all(|control| control.is_some());
-        if !only_controls || self.begun.after(sql) != OpenTransaction::No {
+        // As in SQLite, a COMMIT that fails again leaves the transaction to be ended.
+        let rolls_back = controls.clone().all(|control| control == Some(Control::Rollback));
+        let may_end = if self.has_failed_commit { rolls_back } else { only_controls };
+        if !may_end || self.begun.after(sql) != OpenTransaction::No {
             let cause = format!("{}; nothing else runs until a ROLLBACK", self.cause);
             return Err(DriverError::TransactionLost { cause });
         }
-        self.begun = OpenTransaction::No;
-        if controls.all(|control| control == Some(Control::Rollback)) {
+        (self.begun, self.has_failed_commit) = (OpenTransaction::No, false);
+        if rolls_back {
             return Ok(ExecResult::default());
         }
         Err(DriverError::TransactionLost { cause: self.cause.clone() })

@@ -2,7 +2,7 @@
 //! `foreign_keys = OFF`. A PRAGMA changes only one connection, but the next call may borrow
 //! another connection of the pool. So each connection repeats these PRAGMAs before its next call.
 //!
-//! *Invariant*: a database has at most one statement for each setting.
+//! *Invariant*: a database has at most two statements for each setting.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,8 +19,8 @@ use crate::wire::{Params, Request, Response};
 pub(super) struct Settings {
     /// Counts the changes of `statements`.
     generation: AtomicU64,
-    /// Last statement of each setting, by database and by the setting's name.
-    statements: Mutex<BTreeMap<String, BTreeMap<String, String>>>,
+    /// Last statements of each setting, by database and by the setting's name.
+    statements: Mutex<BTreeMap<String, BTreeMap<String, Vec<String>>>>,
 }
 
 impl Settings {
@@ -37,10 +37,21 @@ impl Settings {
             let mut statements = self.statements.lock();
             let known = statements.entry(database.to_owned()).or_default();
             if !controls || known.contains_key(&name) {
-                known.insert(name, piece.text.to_owned());
+                // To a node, foreign keys that are on again differ from ones that were chosen.
+                let kept = usize::from(name == "foreign_keys");
+                let last = known.entry(name).or_default();
+                last.drain(..last.len().saturating_sub(kept));
+                last.push(piece.text.to_owned());
                 self.generation.fetch_add(1, Ordering::Release);
             }
         }
+    }
+
+    #[cfg(feature = "diesel")]
+    pub(super) fn copy_from(&self, other: &Settings) {
+        let statements = other.statements.lock().clone();
+        *self.statements.lock() = statements;
+        self.generation.fetch_add(1, Ordering::Release);
     }
 
     /// True when `connection` needs [`Settings::repeat_on`] before its next call.
@@ -56,7 +67,7 @@ impl Settings {
         let generation = self.generation.load(Ordering::Acquire);
         let Some(name) = connection.database() else { return Ok(()) };
         let statements = self.statements.lock().get(name).cloned().unwrap_or_default();
-        for statement in statements.values() {
+        for statement in statements.values().flatten() {
             let (database, params) = (u64::from(connection.database_id()), Params::default());
             let request = Request::ExecSql { database, sql: statement.as_str().into(), params };
             let answer = connection.request(&request, deadline).await;

@@ -11,8 +11,7 @@ macro_rules! statement_methods {
         /// The SQL text may hold several statements. Each takes the next values from `params`, and
         /// the result is that of the last statement.
         ///
-        /// A parameter without a value is NULL, as in SQLite, and the client logs a warning.
-        /// [`Database::strict_parameters`](crate::Database::strict_parameters) refuses it instead.
+        /// A call with too few or too many values fails.
         pub async fn execute(
             $self: $receiver,
             $($sql: &str,)?

@@ -11,6 +11,7 @@ use std::time::Duration;
 use super::database::retry::{CALL_TIMEOUT, RealSleeper, Sleeper};
 use super::database::{Database, Replicated};
 use super::error::Error;
+use super::gate::derived::Claim;
 use super::gate::join::Registration;
 use super::gate::level::{ApiExtensions, BasicApiExtensions};
 use super::gate::wait::Notify;
@@ -34,6 +35,11 @@ pub trait FileSystem: Send + Sync + 'static {
     ///
     /// The directory cannot be created.
     fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>>;
+
+    /// Returns what tells an instance without a [`Registration`] from others, besides its address.
+    fn claim(&self, _dir: &Path) -> Claim {
+        Claim::default()
+    }
 }
 
 /// File system of this machine.
@@ -43,6 +49,10 @@ pub struct LocalFileSystem;
 impl FileSystem for LocalFileSystem {
     fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>> {
         Ok(RealDisk::open_shared(dir)?)
+    }
+
+    fn claim(&self, dir: &Path) -> Claim {
+        Claim::of(dir)
     }
 }
 
@@ -207,9 +217,9 @@ impl Builder {
     /// adds this node's row to `quire_nodes`. On a cluster it also writes the row's heartbeats,
     /// until the handle is closed or dropped. [`Cluster::leave`] removes the row.
     ///
-    /// Without a registration, the caller must add the rows of a cluster's nodes. If the table is
-    /// still empty, the gate adds one row that marks this node as the only user of the database.
-    /// **Instances that share that row do not wait for each other.**
+    /// Without a registration, an instance on a cluster derives one. Its row goes when the handle is
+    /// closed, or once it is offline. That does not happen if the program has added a row with the
+    /// instance's address by itself. On a local file, all such instances share one row.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self

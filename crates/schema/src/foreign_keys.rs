@@ -20,6 +20,10 @@ use quire_client::{Value, params};
 const OFF: &str = "PRAGMA quire_foreign_keys = OFF";
 const ON: &str = "PRAGMA quire_foreign_keys = ON";
 
+/// Tells a node that the next statement is a DROP TABLE whose ON DELETE actions are meant.
+#[doc(hidden)]
+pub const FIRE_ACTIONS: &str = "PRAGMA quire_fire_actions";
+
 /// Returns the setting that `sql` asks for, if it is a migration's switch of foreign keys.
 #[doc(hidden)]
 #[inline]
@@ -236,6 +240,14 @@ async fn rows<T: DeserializeOwned>(
     params: Vec<Value>,
 ) -> Result<Vec<T>, DatabaseError> {
     Ok(tx.query(sql, params).await?.to()?)
+}
+
+/// Lets the next DROP TABLE delete child rows. A server that refuses this does that anyway.
+pub(super) async fn allow_actions(tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+    match tx.execute(FIRE_ACTIONS, params![]).await {
+        Err(error) if error.kind != DatabaseErrorKind::Refused => Err(error),
+        _ => Ok(()),
+    }
 }
 
 pub(super) async fn has_rows(tx: &mut dyn Tx, table: &str) -> Result<bool, DatabaseError> {

@@ -4,6 +4,7 @@
 //! is never retried, except by [`Cluster::ensure_schema`], which first checks what was committed.
 
 mod client_transaction;
+mod derived;
 mod instance;
 
 use std::path::Path;
@@ -27,6 +28,7 @@ use super::gate::wait::{Notify, WaitOptions, Watch, WhenBehind, pause};
 use super::gate::{Own, Tried, UNCLUSTERED, attempt, initial_row, lower_own_row};
 use super::nodes;
 use super::schema::{Module, Schema};
+use derived::Derived;
 use instance::Instance;
 use quire_client::{Options, ServerStore};
 use quire_disk::Disk;
@@ -84,6 +86,7 @@ struct Inner {
     /// True when the last refusal was only for the levels of other nodes.
     fits_database: AtomicBool,
     instance: Mutex<Instance>,
+    derived: Mutex<Option<Derived>>,
 }
 
 impl Cluster {
@@ -105,6 +108,7 @@ impl Cluster {
                 awaited: Mutex::default(),
                 fits_database: AtomicBool::new(false),
                 instance: Mutex::default(),
+                derived: Mutex::default(),
             }),
         }
     }
@@ -124,15 +128,18 @@ impl Cluster {
     }
 
     /// Closes the database, and waits for the running transactions of this handle. Later calls fail
-    /// with [`Error::NotOpen`] until the next [`Cluster::open`]. This node keeps its row, so
-    /// upgrades wait for its return: see [`Cluster::leave`].
+    /// with [`Error::NotOpen`] until the next [`Cluster::open`]. With a [`Registration`], this node
+    /// keeps its row, so upgrades wait for its return: see [`Cluster::leave`].
     pub async fn close(&self) {
-        *self.inner.database.write() = None;
+        let database = self.inner.database.write().take();
         // The write lock is free once all transactions have ended, which takes at most
         // `parts.timeout`. The wait has that limit, because an `Exclusive` can hold the lock
         // longer.
         drop(timeout(self.inner.parts.timeout, self.inner.exclusive.write()).await);
         *self.inner.instance.lock() = Instance::default();
+        if let Some(database) = database {
+            self.remove_derived_row(&*database).await;
+        }
     }
 
     fn deadline(&self) -> Deadline {
@@ -186,7 +193,7 @@ impl Cluster {
 
     /// Returns a receiver for the state of the gate and its later changes.
     ///
-    /// With a [`Registration`], an open gate becomes [`Gate::Failed`] if this node's row is removed,
+    /// On a cluster, an open gate becomes [`Gate::Failed`] if this node's row is removed,
     /// or the database is replaced by one that this build cannot use. Stop working then, and exit
     /// or call [`Cluster::wait_ready`] again.
     pub fn gate(&self) -> watch::Receiver<Gate> {
@@ -207,9 +214,8 @@ impl Cluster {
     /// must be upgraded first. They need not be for [compatible](Module::with_compatible) updates.
     /// A registered node whose build can use the database may start beside newer nodes.
     ///
-    /// `address` is where this node listens, and identifies the node's row. The address is ignored
-    /// if the node has a [`Registration`], or uses its database alone (is *unclustered*). `dir` is
-    /// the directory of the operator's patch file (`patch.global.sql`), and of the backup that is
+    /// `address` is where this node listens. It is ignored if the node has a [`Registration`], or
+    /// uses a local file alone (is *unclustered*). `dir` is the directory of the operator's patch file (`patch.global.sql`), and of the backup that is
     /// made before a migration.
     ///
     /// # Errors
@@ -265,14 +271,15 @@ impl Cluster {
         deadline: &mut Deadline,
     ) -> Result<(Status, Option<Arc<Own>>), Error> {
         let database = self.database()?;
-        let Parts { files, sleeper, registration, .. } = &self.inner.parts;
+        let Parts { files, sleeper, .. } = &self.inner.parts;
         let failed = |error| Error::File(format!("{}: {error}", dir.display()));
         let disk = files.open(dir).map_err(failed)?;
         let mut own = Arc::new(Own {
             level: self.level()?,
             address: address.to_owned(),
             dir: dir.to_owned(),
-            registration: registration.clone(),
+            registration: None,
+            is_derived: false,
             database_id: 0,
         });
         // True once a commit got no answer: this node may then have migrated. A retry is still
@@ -334,6 +341,7 @@ impl Cluster {
     ) -> Result<Tried, Error> {
         let id = deadline.limit(DatabaseErrorKind::Busy, id_of(&**database)).await;
         Arc::make_mut(own).database_id = id.within("failed to begin")?;
+        self.identify(Arc::make_mut(own), &**database, deadline).await?;
         let own = &*own;
 
         let migrating = Arc::new(OnceLock::new());

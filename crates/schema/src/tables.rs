@@ -12,7 +12,7 @@ use quire_client::{params, sql};
 
 /// Tables that the schema engine and the gate create directly, not through a schema update. The
 /// flattened schema omits them.
-pub(super) const BOOKKEEPING: [&str; 7] = [
+pub(super) const BOOKKEEPING: [&str; 8] = [
     "quire_schema",
     "quire_schema_modules",
     "quire_schema_patches",
@@ -20,6 +20,7 @@ pub(super) const BOOKKEEPING: [&str; 7] = [
     "quire_node_levels",
     "quire_publications",
     "quire_renaming",
+    "quire_inherited",
 ];
 
 /// Trigger on `quire_nodes` that belongs to the table `quire_publications`.

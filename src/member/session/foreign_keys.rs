@@ -1,6 +1,6 @@
-//! `PRAGMA foreign_keys = OFF` in a transaction. SQLite ignores it there, so a migration would drop
-//! a table with foreign keys on, and delete the rows of its children.
+//! What a client has said with `PRAGMA foreign_keys`.
 //!
+//! SQLite ignores an OFF in a transaction, so a migration would drop a table with foreign keys on.
 //! Here it takes effect: tools such as knex and MikroORM send it in a transaction that their user
 //! does not control.
 //!
@@ -15,6 +15,29 @@ use super::exit::Drafted;
 use super::work::Work;
 use super::{Answer, Session};
 
+/// Whether the client has asked for foreign keys, or only has them because they start on.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum KeyChoice {
+    #[default]
+    None,
+    Off,
+    On,
+}
+
+impl KeyChoice {
+    /// Returns the choice after a `PRAGMA foreign_keys`.
+    fn after(self, is_on: bool, in_transaction: bool) -> KeyChoice {
+        match (self, is_on) {
+            (_, false) => KeyChoice::Off,
+            // Tools end their work with an ON, whatever the setting was before.
+            (KeyChoice::Off, true) => KeyChoice::None,
+            // SQLite ignores it there.
+            (choice, true) if in_transaction => choice,
+            (_, true) => KeyChoice::On,
+        }
+    }
+}
+
 /// What a session and its open transaction have said about foreign keys.
 #[derive(Default)]
 pub(super) struct ForeignKeyState {
@@ -22,11 +45,44 @@ pub(super) struct ForeignKeyState {
     are_suspended: bool,
     /// How an earlier session's OFF bears on the next statements.
     pub actions: Actions,
+    choice: KeyChoice,
+    /// Set if a migration has announced that its next statement must fire the actions.
+    is_next_chosen: bool,
 }
 
 impl Session {
     pub(crate) fn set_key_actions(&mut self, actions: Actions) {
         self.foreign_keys.actions = actions;
+    }
+
+    /// Lets DROP TABLE do what it does in SQLite with foreign keys on.
+    pub(crate) fn choose_foreign_keys(&mut self) {
+        self.foreign_keys.choice = KeyChoice::On;
+    }
+
+    pub(crate) fn has_chosen_foreign_keys(&self) -> bool {
+        self.foreign_keys.choice == KeyChoice::On
+    }
+
+    /// Tells `work` what the client has chosen, and notes what `work` itself chooses.
+    #[inline]
+    pub(super) fn follow_choice_of_keys<S>(&mut self, work: &mut Work<S>) {
+        let is_announced = std::mem::take(&mut self.foreign_keys.is_next_chosen);
+        work.keys.are_chosen = is_announced || self.has_chosen_foreign_keys();
+        work.keys.is_migration = self.is_exempt;
+        if !matches!(work.verb, Verb::Pragma | Verb::Explain) {
+            return;
+        }
+
+        // The transaction around a single request is not the client's.
+        let in_transaction = self.in_transaction() && !self.is_single_request;
+        let state = &mut self.foreign_keys;
+        state.is_next_chosen = &*work.sql == quire_schema::FIRE_ACTIONS;
+        if let Some(setting) = pragma::setting(&work.sql)
+            && setting.name() == pragma::FOREIGN_KEYS
+        {
+            state.choice = state.choice.after(setting.is_on, in_transaction);
+        }
     }
 
     /// Runs a statement on the own connection, with foreign keys as the client has asked.

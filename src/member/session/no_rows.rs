@@ -7,14 +7,13 @@ use quire_client::wire::code;
 
 /// Sink for requests that expect no rows. A row causes an error.
 pub(super) struct NoRows {
-    /// Set for a PRAGMA that the node replaces by a query, such as `PRAGMA busy_timeout = N`. The
-    /// rows of that query are ignored.
+    /// Set for a PRAGMA such as `PRAGMA busy_timeout = N`, whose row is ignored.
     of_setting: bool,
 }
 
 impl NoRows {
     pub(super) fn of(sql: &str) -> NoRows {
-        NoRows { of_setting: pragma::replace(sql).is_some() }
+        NoRows { of_setting: pragma::echoes_value(sql) }
     }
 }
 

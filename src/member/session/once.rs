@@ -135,6 +135,9 @@ impl Session {
             Some(Stored::Transaction { last_insert_rowid, changes, outcome }) => {
                 Err(Failure::AlreadyExecuted { last_insert_rowid, changes, outcome })
             }
+            Some(Stored::Failure { fingerprint: Stored::OF_TRANSACTION, .. }) => {
+                Err(Request::unstored().into())
+            }
             Some(_) => Err(Failure::Once(&NOT_FOR_TRANSACTION)),
         }
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::sqlite::connection::Surplus;
-use crate::sqlite::connection::foreign_keys::{Actions, dropped_table};
+use crate::sqlite::connection::foreign_keys::{Actions, KeyRules, dropped_table};
 use crate::sqlite::{
     BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
 };
@@ -59,7 +59,7 @@ pub(crate) struct Work<S> {
     pub request: Option<Request>,
     /// Set if an error must undo the statement, even with the conflict rule FAIL.
     pub is_whole: bool,
-    pub key_actions: Actions,
+    pub keys: KeyRules,
     pub cancel: Cancel,
     pub sink: S,
 }
@@ -100,7 +100,7 @@ impl<S> Work<S> {
     /// True for a single INSERT, UPDATE or DELETE that a replay can repeat. A replay would not
     /// refuse the actions of foreign keys.
     pub(crate) fn changes_only_rows(&self) -> bool {
-        self.verb.counts_changes() && self.batch.is_empty() && self.key_actions == Actions::AsSet
+        self.verb.counts_changes() && self.batch.is_empty() && self.keys.actions == Actions::AsSet
     }
 }
 
@@ -122,7 +122,7 @@ impl<S: RowSink> Work<S> {
             batch: Vec::new(),
             request,
             is_whole: false,
-            key_actions: Actions::AsSet,
+            keys: KeyRules::default(),
             cancel: cancel.clone(),
             sink,
         })
@@ -174,10 +174,7 @@ impl<S: RowSink> Work<S> {
     /// Runs a writing statement in autocommit mode. Returns `None` without effect if it is slow.
     pub(crate) fn try_short_write(&mut self, connection: &Connection) -> Option<Done> {
         // Only `write` has the safeguards that these statements need.
-        if self.key_actions == Actions::Refused
-            || self.dropped_table().is_some()
-            || self.needs_undo(connection)
-        {
+        if self.needs_key_rules() || self.needs_undo(connection) {
             return None;
         }
 
@@ -198,16 +195,14 @@ impl<S: RowSink> Work<S> {
         self.sink.begin(Delivery::Hold);
         let changes_before = connection.total_changes();
 
-        connection.set_foreign_keys_uncertain(self.key_actions == Actions::Refused);
-        let result = match self.dropped_table() {
-            // A migration that rebuilds a table must not delete the rows of its children.
-            Some(table) => {
-                connection.keeping_children(&table, self.key_actions, || self.run(connection))
-            }
-            None => self.run(connection),
+        let rules = || {
+            let in_transaction = !connection.is_autocommit() || !self.batch.is_empty();
+            KeyRules { in_transaction, ..self.keys.clone() }
         };
+        connection.set_key_rules(self.needs_key_rules().then(rules));
+        let result = self.run(connection);
         // Another session may use the connection next.
-        connection.set_foreign_keys_uncertain(false);
+        connection.set_key_rules(None);
 
         Done::collect(connection, result, changes_before)
     }
@@ -226,10 +221,12 @@ impl<S: RowSink> Work<S> {
         }
     }
 
-    /// Returns the table's name if the work is one DROP TABLE.
-    fn dropped_table(&self) -> Option<String> {
-        let may_drop = self.verb == Verb::Other && self.batch.is_empty();
-        if may_drop { dropped_table(&self.sql) } else { None }
+    /// True if foreign keys are uncertain, or the work drops a table.
+    fn needs_key_rules(&self) -> bool {
+        let drops = |verb: Verb, sql: &str| verb == Verb::Other && dropped_table(sql).is_some();
+        self.keys.actions == Actions::Refused
+            || drops(self.verb, &self.sql)
+            || self.batch.iter().any(|it| drops(Verb::of(&it.sql), &it.sql))
     }
 
     /// True if an error must undo the whole statement, but SQLite might keep a part of it.

@@ -11,10 +11,11 @@ use std::time::Duration;
 
 use crate::member::database::{CachedRows, Database};
 use crate::member::{Failure, Member, Session};
+use crate::sqlite::connection::foreign_keys::NameHash;
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName};
 
-pub(crate) use new_tables::{NEW_TABLES_MAX, NameHash};
+pub(crate) use new_tables::NEW_TABLES_MAX;
 
 /// How long a client may rely on an OFF.
 const DOUBT_MAX: Duration = Duration::from_secs(600);

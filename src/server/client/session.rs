@@ -475,6 +475,10 @@ impl ClientSession {
         self.session.set_key_actions(actions);
     }
 
+    pub(crate) fn choose_foreign_keys(&mut self) {
+        self.session.choose_foreign_keys();
+    }
+
     pub(crate) fn set_outcome(&mut self, outcome: &[u8]) -> Result<(), Failure> {
         self.session.set_outcome(outcome)
     }

@@ -14,6 +14,7 @@ use quire_base::sql::{self, Verb, counters};
 const REPLACEABLE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const HAS_COUNTERS: u8 = 4;
+const HAS_CHOSEN_KEYS: u8 = 8;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Carried {
@@ -22,6 +23,8 @@ pub(super) struct Carried {
     pub in_transaction: bool,
     /// Set once a statement may have set `last_insert_rowid()` or `changes()`.
     pub has_counters: bool,
+    /// Set if the client has itself turned foreign keys on.
+    pub has_chosen_keys: bool,
     /// [`Setting::bit`] of each setting that differs from its default.
     settings: u8,
 }
@@ -31,7 +34,8 @@ impl Carried {
         let bit = |is_set: bool, bit: u8| if is_set { bit } else { 0 };
         let flags = bit(!self.is_irreplaceable, REPLACEABLE)
             | bit(self.in_transaction, IN_TRANSACTION)
-            | bit(self.has_counters, HAS_COUNTERS);
+            | bit(self.has_counters, HAS_COUNTERS)
+            | bit(self.has_chosen_keys, HAS_CHOSEN_KEYS);
         [flags, self.settings]
     }
 
@@ -40,6 +44,7 @@ impl Carried {
             is_irreplaceable: flags & REPLACEABLE == 0,
             in_transaction: flags & IN_TRANSACTION != 0,
             has_counters: flags & HAS_COUNTERS != 0,
+            has_chosen_keys: flags & HAS_CHOSEN_KEYS != 0,
             settings,
         }
     }
@@ -62,7 +67,8 @@ impl Carried {
     /// Returns the PRAGMAs that give a new session these settings.
     pub(super) fn pragmas(self) -> Vec<String> {
         let changed = Setting::all_changed().filter(|setting| self.settings & setting.bit() != 0);
-        changed.map(|it| format!("PRAGMA {} = {}", it.name(), it.is_on)).collect()
+        let chosen = self.has_chosen_keys.then(|| "PRAGMA foreign_keys = true".to_owned());
+        changed.map(|it| format!("PRAGMA {} = {}", it.name(), it.is_on)).chain(chosen).collect()
     }
 }
 

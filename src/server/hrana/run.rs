@@ -488,6 +488,7 @@ impl Run {
         stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
             stream.carried.follow(sql, in_transaction);
+            stream.carried.has_chosen_keys = stream.session.session.has_chosen_foreign_keys();
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
         answer.map_err(|failure| {

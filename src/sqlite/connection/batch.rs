@@ -9,8 +9,8 @@ use rusqlite::ffi;
 
 use super::once::fingerprint;
 use super::{
-    Cancel, Column, Columns, Connection, Delivery, Ran, Request, RowSink, SqlError, Surplus, Value,
-    ValueRef, Verb, note_blocking,
+    Cancel, Column, Columns, Connection, Delivery, Ran, Request, RowSink, SqlError, Statement,
+    Surplus, Value, ValueRef, Verb, note_blocking,
 };
 
 /// Columns of the answer, which has a row for each statement. The last one exists only in a batch
@@ -138,7 +138,7 @@ impl Connection {
         for same in batch.chunk_by(|one, next| one.sql == next.sql) {
             let Some(BatchStatement { sql, .. }) = same.first() else { continue };
             *running = Some(number + 1);
-            self.with_prepared(sql, |prepared| {
+            let step_all = |prepared: &mut Statement| {
                 let counts = Verb::of(sql).counts_changes() && !prepared.is_readonly();
                 for BatchStatement { params, changes, may_return, .. } in same {
                     number += 1;
@@ -163,7 +163,8 @@ impl Connection {
                     all.rows += 1;
                 }
                 Ok(())
-            })?;
+            };
+            self.keeping_children(sql, || self.with_prepared(sql, step_all))?;
         }
         *running = None;
         all.columns = columns;

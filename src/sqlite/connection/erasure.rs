@@ -2,15 +2,31 @@
 //! moves rows between pages, and keeps the old bytes unless `PRAGMA secure_delete` is on.
 //!
 //! That PRAGMA makes deltas larger, because zeros are changes too. So a connection turns it on only
-//! before its first statement that may move keys. It then stays on.
+//! before its first statement that may move keys, and again after a client has set it.
 //!
-//! *Invariant*: the PRAGMA stays off while `ev_key` is empty and no statement writes to it.
+//! *Invariant*: the node leaves the PRAGMA alone while `ev_key` is empty and no statement writes to
+//! it.
 
+use quire_base::sql::pragma::Pragma;
+
+use super::super::pragma;
 use super::{Connection, SqlError, Verb};
 
 const ANY_KEY: &str = "/* quire */ SELECT 1 FROM main.ev_key LIMIT 1";
 
 impl Connection {
+    /// Notes a client's `PRAGMA secure_delete`. Returns the text to prepare instead, if the
+    /// connection is shared and the client asks for the default.
+    pub(super) fn follow_secure_delete(&self, sql: &str) -> Option<&'static str> {
+        let setting = pragma::setting(sql).filter(|it| it.name() == pragma::SECURE_DELETE)?;
+        if self.is_shared() {
+            let is_whole = Pragma::parse_exact(sql).is_some();
+            return (is_whole && setting.is_default()).then_some("SELECT 0 AS secure_delete");
+        }
+        self.zeroes_freed.set(false);
+        None
+    }
+
     /// Makes SQLite zero the bytes that it frees, if the prepared statement may move keys.
     #[inline]
     pub(super) fn protect_keys(&self, sql: &str) -> Result<(), SqlError> {

@@ -6,31 +6,48 @@
 //! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While
 //! foreign keys are uncertain, no change by an action of a foreign key is kept.
 
-use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
+use std::sync::Arc;
 
-use super::super::tokens::{tokens, unquote};
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::super::tokens::{quoted, tokens, unquote};
 use super::{Connection, Ran, SqlError, with_cause};
 use crate::sqlite::program::any_instruction;
 
-/// Finds the copy of the table `?1` that drizzle-kit, Alembic or knex makes in a rebuild. Alembic
-/// cuts the name after 50 characters. knex has a random number in place of the table's name.
+/// Finds the copy of the table `?1` that drizzle-kit, Alembic, GORM or knex makes in a rebuild.
+/// Alembic cuts the name after 50 characters. knex has a random number in place of the table's name.
+/// The last two rebuild only in a transaction, `?2`.
 const FIND_COPY: &str = "SELECT 1 FROM main.sqlite_schema \
     WHERE type = 'table' AND name <> ?1 COLLATE NOCASE AND ( \
         name COLLATE NOCASE IN ('__new_' || ?1, substr('_alembic_tmp_' || ?1, 1, 50)) \
-        OR ?2 AND name GLOB '_knex_temp_alter[0-9]*')";
+        OR ?2 AND (name = ?1 || '__temp' COLLATE NOCASE OR name GLOB '_knex_temp_alter[0-9]*'))";
 
 /// Finds another table that changes when the rows of the table `?1` are deleted.
 const FIND_CHILD: &str = "SELECT 1 FROM main.sqlite_schema s, pragma_foreign_key_list(s.name) k \
     WHERE s.type = 'table' AND s.name <> ?1 COLLATE NOCASE AND k.[table] = ?1 COLLATE NOCASE \
         AND k.on_delete NOT IN ('NO ACTION', 'RESTRICT')";
 
+const OTHER_TABLES: &str =
+    "SELECT name FROM main.sqlite_schema WHERE type = 'table' AND name <> ?1 COLLATE NOCASE";
+
 const IN_DOUBT: &str = "this statement would change the rows of child tables, because an earlier \
     PRAGMA foreign_keys = OFF does not hold here: it has ended with its request or stream. To keep \
     those rows, send the OFF and this statement in one request, as migrate() of @libsql/client \
     does. To change them, begin the request with PRAGMA foreign_keys = ON";
 
-/// What becomes of the ON DELETE and ON UPDATE actions of a statement.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The hash of a table's name, which itself can have any length.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NameHash(pub i64);
+
+impl NameHash {
+    pub(crate) fn of(name: &[u8]) -> NameHash {
+        NameHash(xxh3_64(&name.to_ascii_lowercase()).cast_signed())
+    }
+}
+
+/// How an earlier session's OFF bears on the ON DELETE and ON UPDATE actions of a statement.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Actions {
     /// The connection's setting decides.
     #[default]
@@ -39,6 +56,48 @@ pub(crate) enum Actions {
     Refused,
     /// The statement is a DROP TABLE, and runs with foreign keys off.
     Skipped,
+    /// The same, but only if one of these tables is a copy of the dropped one.
+    SkippedForCopy(Arc<[NameHash]>),
+}
+
+/// What a session knows about the foreign keys of its next statement.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeyRules {
+    pub actions: Actions,
+    /// The caller has asked for foreign keys, so a DROP TABLE may delete child rows.
+    pub are_chosen: bool,
+    pub in_transaction: bool,
+    /// The gate or `quire migrate` runs the statement, and finds rebuilds by itself.
+    pub is_migration: bool,
+}
+
+/// Returns the stored columns of a table in `main`.
+pub(super) fn column_names(
+    raw: &rusqlite::Connection,
+    table: &str,
+) -> Result<Vec<String>, SqlError> {
+    let mut names = Vec::new();
+    raw.pragma(Some("main"), "table_info", table, |row| {
+        names.push(row.get("name")?);
+        Ok(())
+    })?;
+    Ok(names)
+}
+
+/// True if `copy` has most columns of `table`, and one of its rows or as many rows.
+fn is_copy(raw: &rusqlite::Connection, copy: &str, table: &str) -> Result<bool, SqlError> {
+    let (of_copy, of_table) = (column_names(raw, copy)?, column_names(raw, table)?);
+    let is_shared = |name: &&String| of_copy.iter().any(|it| it.eq_ignore_ascii_case(name));
+    let shared: Vec<String> = of_table.iter().filter(is_shared).map(|name| quoted(name)).collect();
+    if shared.len() * 2 <= of_table.len() {
+        return Ok(false);
+    }
+    let (shared, copy, table) = (shared.join(", "), quoted(copy), quoted(table));
+    let compare = format!(
+        "SELECT (SELECT count(*) FROM main.{copy}) = (SELECT count(*) FROM main.{table}) OR EXISTS \
+         (SELECT {shared} FROM main.{copy} INTERSECT SELECT {shared} FROM main.{table})"
+    );
+    Ok(raw.query_row(&compare, [], |row| row.get(0))?)
 }
 
 /// Returns the table of a DROP TABLE statement.
@@ -75,29 +134,58 @@ impl Connection {
         Ok(before)
     }
 
-    /// Runs `drop`, which drops `table`. Foreign keys are off meanwhile if `actions` says so, or
-    /// if a migration tool has copied the table, and will put the copy in its place.
-    pub(crate) fn keeping_children<T>(
-        &self,
-        table: &str,
-        actions: Actions,
-        drop: impl FnOnce() -> Result<T, SqlError>,
-    ) -> Result<T, SqlError> {
-        self.check_valid()?;
-        let find = || self.raw.prepare(FIND_COPY)?.exists((table, !self.is_autocommit()));
-        let failed = |error: rusqlite::Error| with_cause(&self.link, error.into());
-        if actions != Actions::Skipped && !self.unjudged(find).map_err(failed)? {
-            return drop();
-        }
-        let before = self.set_foreign_keys(false)?;
-        let dropped = drop();
-        self.set_foreign_keys(before)?;
-        dropped
+    /// Sets the rules for the next statements of a client. Without any, SQLite alone decides.
+    pub(crate) fn set_key_rules(&self, rules: Option<KeyRules>) {
+        self.key_rules.replace(rules);
     }
 
-    /// While `are_uncertain` is true, a statement fails if it fires an action of a foreign key.
-    pub(crate) fn set_foreign_keys_uncertain(&self, are_uncertain: bool) {
-        self.foreign_keys_uncertain.set(are_uncertain);
+    /// Runs `run`, which prepares and steps `sql`. If that is a DROP TABLE, child rows are kept in a
+    /// known rebuild. Otherwise they go only if the caller has asked for foreign keys.
+    #[inline]
+    pub(super) fn keeping_children<T>(
+        &self,
+        sql: &str,
+        run: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let rules = self.key_rules.borrow().clone();
+        let Some((rules, table)) = rules.and_then(|it| Some((it, dropped_table(sql)?))) else {
+            return run();
+        };
+        // The searches below need the present schema.
+        self.before_statement(sql)?;
+        if !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
+            return run();
+        }
+
+        let is_rebuild =
+            self.keeping_deferral(|| self.unjudged(|| self.is_rebuild(&table, &rules)));
+        if is_rebuild.map_err(|error| with_cause(&self.link, error))? {
+            self.set_foreign_keys(false)?;
+            let dropped = run();
+            self.set_foreign_keys(true)?;
+            dropped
+        } else if rules.are_chosen || rules.actions == Actions::Refused {
+            run()
+        } else {
+            self.noting_lost_rows(&table, run)
+        }
+    }
+
+    /// True if a migration tool has copied `table`, and will put the copy in its place.
+    fn is_rebuild(&self, table: &str, rules: &KeyRules) -> Result<bool, SqlError> {
+        if let Actions::SkippedForCopy(new) = &rules.actions {
+            let mut list = self.raw.prepare(OTHER_TABLES)?;
+            for name in list.query_map([table], |row| row.get::<_, String>(0))? {
+                let name = name?;
+                if new.contains(&NameHash::of(name.as_bytes())) && is_copy(&self.raw, &name, table)?
+                {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(rules.actions == Actions::Skipped
+            || !rules.is_migration
+                && self.raw.prepare(FIND_COPY)?.exists((table, rules.in_transaction))?)
     }
 
     /// Runs `step`, which steps the writing statement `sql`. While foreign keys are uncertain,
@@ -111,7 +199,9 @@ impl Connection {
         sql: &str,
         step: impl FnOnce() -> Result<Ran, SqlError>,
     ) -> Result<Ran, SqlError> {
-        if !self.foreign_keys_uncertain.get() || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
+        let is_refused = |rules: &KeyRules| rules.actions == Actions::Refused;
+        let are_uncertain = self.key_rules.borrow().as_ref().is_some_and(is_refused);
+        if !are_uncertain || !self.raw.db_config(SQLITE_DBCONFIG_ENABLE_FKEY)? {
             return step();
         }
         let mut counters = self.counters();

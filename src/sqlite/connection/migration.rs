@@ -8,12 +8,16 @@ use rusqlite::config::DbConfig;
 use super::{Connection, SqlError};
 
 /// Statement without effect and without rows.
-const NOTHING: &str = "PRAGMA synchronous = OFF";
+pub(super) const NOTHING: &str = "PRAGMA synchronous = OFF";
 
 impl Connection {
     /// Switches foreign keys if `sql` is the gate's statement for that, and returns the text to
     /// prepare instead. Outside a transaction, the guard refuses the statement as an unknown PRAGMA.
     pub(super) fn switch_foreign_keys(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
+        if sql == quire_schema::FIRE_ACTIONS {
+            // The session has noted it.
+            return Ok(Some(NOTHING));
+        }
         let Some(on) = quire_schema::foreign_keys_switch(sql) else { return Ok(None) };
         if self.is_shared() || self.is_autocommit() {
             return Ok(None);

@@ -11,14 +11,16 @@
 //!     result BLOB NOT NULL)          -- a `Stored`
 //! ```
 //!
-//! The first request with an id creates the table. Storing a row also deletes the oldest rows
-//! beyond the limits of [`Retention`]. A request is refused if it is so old that its row may have
+//! The first request with an id creates the table. Storing a row also removes what is beyond
+//! the limits of [`Retention`]. A request is refused if it is so old that its row may have
 //! been deleted. So no request runs twice.
 //!
 //! The ids that followers add are in `_quire_attempts`, which has the same columns and smaller
 //! limits. So they never push out the id of a client.
 //!
 //! *Invariant*: one transaction commits both the effect of a request and its row.
+
+mod retention;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,6 +37,7 @@ use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
 use super::rows::hash_value;
 use super::{Cancel, Columns, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value};
+pub use retention::Retention;
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
 const COMMIT: &str = "/* quire */ COMMIT";
@@ -42,7 +45,7 @@ pub(super) const COLUMNS: &str = "(\
     position INTEGER PRIMARY KEY, id BLOB NOT NULL UNIQUE, at INTEGER NOT NULL, \
     result BLOB NOT NULL)";
 
-const UNSTORED: &str = "this request was executed, but its answer was too large to store";
+const UNSTORED: &str = "this request was executed, but its answer was too large to keep";
 
 /// A table of request ids, with the statements for it.
 struct Table {
@@ -81,49 +84,8 @@ const OF_FOLLOWERS: Table = table!("_quire_attempts");
 /// Names of the tables of request ids.
 pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
 
-/// Maximum number of expired rows that one request deletes. Each request also adds a row, so the
-/// table can shrink only if this number exceeds 1.
-const AGED_AT_ONCE: usize = 4;
-
 /// Size of rows that certainly fit into a stored result, with its head.
 const OPTIONAL_ROWS_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retention {
-    /// Limit of the total size of the stored results. Each result counts with an extra
-    /// [`limits::REQUEST_OVERHEAD_BYTES`].
-    pub bytes_max: u64,
-    /// Age at which a row is deleted.
-    pub kept_for: Duration,
-    /// The newest rows, up to this many bytes, are kept even if they are older than `kept_for`.
-    pub bytes_min: u64,
-}
-
-impl Retention {
-    /// Limits for the ids that followers add. A follower repeats a request within seconds. These
-    /// limits also select the table of those ids, and need a [`Request::after`].
-    pub(crate) const OF_FOLLOWERS: Retention =
-        Retention { bytes_max: 4 << 20, kept_for: Duration::from_secs(60), bytes_min: 0 };
-
-    /// Returns the name of the table that has these limits.
-    pub(crate) fn table_name(self) -> &'static str {
-        self.table().name
-    }
-
-    fn table(self) -> &'static Table {
-        if self == Retention::OF_FOLLOWERS { &OF_FOLLOWERS } else { &OF_CLIENTS }
-    }
-}
-
-impl Default for Retention {
-    fn default() -> Retention {
-        Retention {
-            bytes_max: limits::REQUESTS_BYTES_MAX,
-            kept_for: limits::REQUESTS_KEPT_FOR,
-            bytes_min: limits::REQUESTS_BYTES_MIN,
-        }
-    }
-}
 
 #[derive(Clone, Copy, Debug)]
 pub struct Request {
@@ -167,6 +129,8 @@ struct Stopwatch {
     at: i64,
     /// Arrival of the last request, on the monotonic clock.
     seen: Duration,
+    /// The last count of the rows in this epoch.
+    surplus: Option<retention::Surplus>,
 }
 
 impl RequestClock {
@@ -191,6 +155,7 @@ impl RequestClock {
             watch.since = request.leads_since.max(watch.seen);
             watch.epoch = Some(epoch);
             watch.at = last;
+            watch.surplus = None;
         }
         watch.seen = watch.seen.max(request.now);
         let passed = request.now.saturating_sub(watch.since);
@@ -473,7 +438,6 @@ impl Connection {
             }
             before => before?,
         };
-        let overhead = i64::try_from(limits::REQUEST_OVERHEAD_BYTES).unwrap_or(i64::MAX);
         let position = before.as_ref().map_or(0, Last::end);
         let at = self.time_of(request, before.map_or(millis(request.unix), |before| before.at));
         let inserted = self.run_own_statement(table.insert, |statement| {
@@ -488,30 +452,7 @@ impl Connection {
             return Err(if twice { SqlError::new(ffi::SQLITE_BUSY_SNAPSHOT, text) } else { error });
         }
         let bytes = i64::try_from(result.len()).unwrap_or(i64::MAX);
-        let end = position.saturating_add(overhead).saturating_add(bytes);
-        let bytes_max = i64::try_from(request.retention.bytes_max).unwrap_or(i64::MAX);
-        self.forget(table, position.min(end.saturating_sub(bytes_max)).saturating_sub(1))?;
-        let aged = at.saturating_sub(millis(request.retention.kept_for));
-        let bytes_min = i64::try_from(request.retention.bytes_min).unwrap_or(i64::MAX);
-        let kept = position.min(end.saturating_sub(bytes_min));
-        // A follower's rows have answers that no client has asked to store, so all expired ones go.
-        // The limit of bytes bounds their number.
-        let is_of_follower = request.retention == Retention::OF_FOLLOWERS;
-        let aged_max = if is_of_follower { usize::MAX } else { AGED_AT_ONCE };
-        for _ in 0..aged_max {
-            match self.run_own_statement(table.first, first)? {
-                Some((oldest, at)) if at < aged && oldest < kept => self.forget(table, oldest)?,
-                _ => break,
-            }
-        }
-        Ok(())
-    }
-
-    fn forget(&self, table: &Table, position: i64) -> Result<(), SqlError> {
-        if position >= 0 {
-            self.run_own_statement(table.forget, |statement| statement.execute([position]))?;
-        }
-        Ok(())
+        self.forget_old_requests(request.retention, &Last { position, at, bytes })
     }
 
     /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An

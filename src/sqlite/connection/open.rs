@@ -19,6 +19,7 @@ use super::changes::Recorder;
 use super::commit_veto::CommitVeto;
 use super::concurrent::targets::Numbering;
 use super::concurrent::transcript::Transcriber;
+use super::lost_rows::LostRows;
 use super::statistics::Statistics;
 use super::{Connection, ConnectionOptions, SqlError, with_cause};
 
@@ -68,7 +69,9 @@ impl Connection {
             schema_version: AtomicI64::new(-1),
             fail_in_schema: Cell::new(None),
             zeroes_freed: Cell::new(false),
-            foreign_keys_uncertain: Cell::new(false),
+            key_rules: RefCell::default(),
+            lost_rows: LostRows::default(),
+            client_functions: RefCell::default(),
             cursor: RefCell::default(),
             has_scanned: Cell::new(false),
             ran: Cell::new(None),
@@ -110,8 +113,7 @@ impl Connection {
         let is_due = move || !link.has_committed() && (stop.is_due() || link.is_ended());
         raw.progress_handler(STEPS_BETWEEN_CHECKS, Some(is_due))?;
 
-        let veto = self.commit_veto.clone();
-        raw.commit_hook(Some(move || veto.is_raised()))?;
+        raw.commit_hook(Some(self.commit_veto.hook()))?;
 
         if options.view == View::Head {
             inputs::register(raw)?;

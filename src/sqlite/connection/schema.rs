@@ -5,7 +5,11 @@ use std::sync::atomic::Ordering;
 use quire_base::sql;
 use rusqlite::TransactionState;
 
+use super::super::tokens::quoted;
 use super::{Connection, SqlError, with_cause};
+
+const FULL_TEXT_TABLES: &str = "SELECT name FROM main.sqlite_schema \
+    WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%fts5%'";
 
 /// Makes SQLite load the schema again before the next statement. Reads nothing itself.
 pub(super) const FORGET_SCHEMA: &str = "PRAGMA writable_schema = RESET";
@@ -48,11 +52,22 @@ impl Connection {
     }
 
     /// Makes a check of integrity see what a new connection would. FTS5 checks a table against its
-    /// cached structure, even if another connection has written since. A transaction that writes
-    /// keeps its virtual tables, which may hold its changes in memory.
+    /// cached structure, even if another connection has written since.
     pub(super) fn prepare_for_check(&self) -> Result<(), SqlError> {
-        let is_writing = self.raw.transaction_state(None::<&str>)? == TransactionState::Write;
-        if is_writing { Ok(()) } else { self.forget_schema() }
+        if self.raw.transaction_state(None::<&str>)? != TransactionState::Write {
+            return self.forget_schema();
+        }
+        // This transaction keeps its virtual tables, which may hold its changes in memory. But a
+        // query makes each of them look for the writes of others.
+        self.unjudged(|| {
+            let mut tables = self.raw.prepare(FULL_TEXT_TABLES)?;
+            for table in tables.query_map([], |row| row.get::<_, String>(0))? {
+                let query = format!("SELECT 1 FROM main.{} WHERE rowid = 0", quoted(&table?));
+                // The check itself reports a table that cannot be read.
+                let _ = self.raw.prepare(&query).and_then(|mut it| it.exists([]));
+            }
+            Ok(())
+        })
     }
 
     pub(super) fn forget_schema(&self) -> Result<(), SqlError> {

@@ -12,8 +12,12 @@ use quire_base::sql;
 use rusqlite::TransactionState;
 
 use super::super::link::Published;
-use super::super::pragma;
+use super::super::pragma::{self, Optimize};
+use super::super::tokens::{tokens, unquote};
 use super::{Connection, SqlError};
+
+const IS_SHADOW: &str = "SELECT 1 FROM pragma_table_list(?1) WHERE type = 'shadow'";
+const HAS_STATISTICS: &str = "SELECT 1 FROM main.sqlite_stat1 WHERE tbl = ?1";
 
 /// The last version of a database that may have new statistics.
 #[derive(Clone, Default)]
@@ -26,6 +30,8 @@ pub(super) struct Statistics {
     loaded: Cell<u64>,
     /// Set from a statement that may run ANALYZE until its transaction has ended.
     may_change: Cell<bool>,
+    /// Set if that statement is ANALYZE itself.
+    is_explicit: Cell<bool>,
 }
 
 impl Statistics {
@@ -34,6 +40,7 @@ impl Statistics {
             sql::words(sql).next().is_some_and(|it| it.eq_ignore_ascii_case("ANALYZE"));
         if is_analyze || pragma::writes(sql) {
             self.may_change.set(true);
+            self.is_explicit.update(|was| was || is_analyze);
         }
     }
 }
@@ -62,26 +69,56 @@ impl Connection {
 
     /// Tells the other connections about an ANALYZE, once its transaction has ended.
     pub(super) fn announce_statistics(&self, published: &[Published]) {
-        let Statistics { analyzed, may_change, .. } = &self.statistics;
+        let Statistics { analyzed, may_change, is_explicit, .. } = &self.statistics;
         if !may_change.get() {
             return;
         }
-        if let Some(last) = published.last() {
-            analyzed.0.store(last.point.version, Ordering::Relaxed);
-            may_change.set(false);
-        } else if self.is_autocommit() {
+        match published.last() {
+            Some(last) => analyzed.0.store(last.point.version, Ordering::Relaxed),
+            None if !self.is_autocommit() => return,
             // `ANALYZE sqlite_schema` changes no page. It loads the statistics that were edited
             // before. Without the write slot, another ANALYZE may have noted a later version.
-            analyzed.0.fetch_max(self.link.newest().version, Ordering::Relaxed);
-            may_change.set(false);
+            None if is_explicit.get() => {
+                analyzed.0.fetch_max(self.link.newest().version, Ordering::Relaxed);
+            }
+            None => {}
         }
+        may_change.set(false);
+        is_explicit.set(false);
     }
 
-    /// Returns a `PRAGMA optimize` for all tables. Under `query_only`, that would only fail more often.
+    /// Returns a `PRAGMA optimize` for all tables but the shadow tables of FTS and R-tree. Their
+    /// queries rely on the default estimates.
     pub(super) fn widen_optimize(&self, sql: &str) -> Result<Option<String>, SqlError> {
-        let Some(widened) = pragma::optimize_all_tables(sql) else { return Ok(None) };
-        let ask = || self.raw.pragma_query_value(None, "query_only", |row| row.get(0));
-        let is_query_only: bool = self.unjudged(ask)?;
-        Ok((!is_query_only).then_some(widened))
+        let Some(optimize) = Optimize::parse(sql) else { return Ok(None) };
+        self.stop.uncounted(|| self.unjudged(|| self.plan_optimize(&optimize)))
+    }
+
+    fn plan_optimize(&self, optimize: &Optimize) -> Result<Option<String>, SqlError> {
+        if self.raw.pragma_query_value(None, "query_only", |row| row.get(0))? {
+            // For all tables, it would only fail more often.
+            return Ok(None);
+        }
+        if optimize.only_lists() || !self.link.may_write() {
+            return Ok(Some(optimize.text()));
+        }
+
+        let mut listing = self.raw.prepare(&optimize.listing())?;
+        let listed = listing.query_map([], |row| row.get::<_, String>(0))?;
+        let (mut shadows, mut is_idle) = (Vec::new(), true);
+        for analyze in listed.collect::<Result<Vec<_>, _>>()? {
+            let table = tokens(&analyze).last().map(unquote).unwrap_or_default();
+            let is_shadow = self.raw.prepare_cached(IS_SHADOW)?.exists([&table])?;
+            // An ANALYZE that the guard skips still removes the table's statistics.
+            is_idle &= is_shadow && !self.has_statistics(&table)?;
+            shadows.extend(is_shadow.then_some(table));
+        }
+        self.guard.skip_analysis_of(shadows);
+        Ok(Some(if is_idle { optimize.idle() } else { optimize.text() }))
+    }
+
+    fn has_statistics(&self, table: &str) -> Result<bool, SqlError> {
+        Ok(self.raw.table_exists(Some("main"), "sqlite_stat1")?
+            && self.raw.prepare_cached(HAS_STATISTICS)?.exists([table])?)
     }
 }

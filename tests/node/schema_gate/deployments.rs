@@ -221,19 +221,3 @@ async fn the_applications_callbacks_run() {
         assert_eq!(shared.applied().await, 1 + usize::from(started.is_ok()));
     }
 }
-
-/// Without a registration, instances share one row and nothing waits. A second address is warned of.
-#[tokio::test]
-async fn a_shared_row_is_warned_of() {
-    let log = tempfile::NamedTempFile::new().unwrap();
-    let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish();
-    let _logging = tracing::subscriber::set_default(subscriber);
-    let shared = Shared::empty();
-    for (address, letters, warnings) in [("a", "u", 0), ("a", "u", 0), ("b", "uu", 1)] {
-        let cluster = build(letters).database(shared.0.clone()).build();
-        assert_eq!(cluster.ensure_schema(address, dir()).await, READY);
-        let logged = std::fs::read_to_string(log.path()).unwrap();
-        assert_eq!(logged.matches("give each instance a Registration").count(), warnings);
-    }
-    assert_eq!(shared.applied().await, 2);
-}

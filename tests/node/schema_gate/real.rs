@@ -29,20 +29,15 @@ async fn ensure(database: &Arc<dyn Database>, address: &str) -> Result<Status, S
     cluster.ensure_schema(address, dir()).await.map_err(|error| error.to_string())
 }
 
-#[tokio::test(start_paused = true)]
+/// On a local file, an instance without a registration uses its database alone.
+#[tokio::test]
 async fn not_clustered() {
-    let trio = Trio::start().await;
-    for database in both(&trio, "alone") {
-        assert_eq!(ensure(&database, "1.2.3.4:666").await, Ok(Status::Ready));
-        assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
-        assert_eq!(
-            select(&*database, "SELECT id, name, pending FROM quire_nodes").await,
-            ["1|none|0"]
-        );
+    let database: Arc<dyn Database> = Arc::new(Local::in_memory().unwrap());
+    for _ in 0..2 {
         assert_eq!(ensure(&database, "1.2.3.4:666").await, Ok(Status::Ready));
         assert_eq!(nodes(&*database).await, ["0.0.0.0|2|1"]);
     }
-    trio.stop_all().await;
+    assert_eq!(select(&*database, "SELECT id, name, pending FROM quire_nodes").await, ["1|none|0"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -383,7 +378,7 @@ async fn everything_has_a_default() {
     let cluster = Cluster::builder().build();
     cluster.open(store.clone(), dial.clone()).unwrap();
     let id = cluster.start("ignored", &dir, Duration::from_secs(60)).await.unwrap();
-    assert_eq!((id, cluster.node_id()), (1, Some(1)));
+    assert_eq!(cluster.node_id(), Some(id));
     std::fs::write(dir.join("patch.global.sql"), "CREATE TABLE patched(x)").unwrap();
     cluster.open(store, dial).unwrap();
     assert_eq!(cluster.ensure_schema("", &dir).await, Ok(Status::Ready));

@@ -127,8 +127,17 @@ async fn updates_of_both_kinds_are_one_transaction() {
         assert_eq!(children(&database).await, ["1"]);
     }
     for database in both(&trio, "dropped").await {
-        upgrade(&database, &["DROP TABLE parent; CREATE TABLE parent(id UNIQUE)"]).await.unwrap();
-        assert!(children(&database).await.is_empty(), "without a copy, this is no rebuild");
+        // Without a copy, this is no rebuild.
+        let drops = "DROP TABLE parent; CREATE TABLE parent(id UNIQUE)";
+        assert!(upgrade(&database, &[drops]).await.unwrap_err().contains("run-as-written"));
+        assert_eq!(children(&database).await, ALL);
+        let as_written = app(&[TABLES, drops]).running_as_written("0002_a.sql").unwrap();
+        ensure(node(&database, 1, as_written)).await.unwrap();
+        assert!(children(&database).await.is_empty());
+    }
+    for database in both(&trio, "unlinked").await {
+        upgrade(&database, &["UPDATE child SET id = NULL; DROP TABLE parent"]).await.unwrap();
+        assert_eq!(children(&database).await.len(), ALL.len());
     }
     trio.stop_all().await;
 }
@@ -215,18 +224,17 @@ async fn a_server_that_cannot_switch_loses_no_row() {
     assert_eq!(upgrade(&database, &[&update]).await, Ok(Status::Ready), "nothing to lose");
 }
 
-/// An update has an unclosed comment. A released update cannot be edited, so it must still run.
+/// An update has an unclosed comment. Once a database has it, it is not judged again.
 #[tokio::test]
-async fn a_skipped_part_is_refused_only_in_a_missing_update_of_a_strict_schema_or_in_a_patch() {
-    let text = "CREATE TABLE a(x); /* a note\nCREATE TABLE b(x);";
-    let (lenient, database) = (Schema::of([app(&[text])]).unwrap(), local());
-    let mut strict = lenient.clone();
-    strict.strict();
-    let error = strict.ensure(&*database).await.unwrap_err().to_string();
+async fn a_skipped_part_is_refused_only_in_a_missing_update_or_in_a_patch() {
+    let module = app(&["CREATE TABLE a(x); /* a note\nCREATE TABLE b(x);"]);
+    let (schema, database) = (Schema::of([module.clone()]).unwrap(), local());
+    let error = schema.ensure(&*database).await.unwrap_err().to_string();
     assert!(error.contains("0001_a.sql") && error.contains("comment"), "{error}");
-    assert_eq!(lenient.ensure(&*database).await, Ok(0));
-    assert_eq!(strict.ensure(&*database).await, Ok(1));
-    let (mut patched, disk) = (lenient, FakeDisk::new());
+    let as_written = Schema::of([module.running_as_written("0001_a.sql").unwrap()]).unwrap();
+    assert_eq!(as_written.ensure(&*database).await, Ok(0));
+    assert_eq!(schema.ensure(&*database).await, Ok(1));
+    let (mut patched, disk) = (schema, FakeDisk::new());
     quire_disk::replace(&disk, "patch.sql", b"/* a note\nDELETE FROM a;").unwrap();
     patched.file(Arc::new(disk.clone()), "patch.sql", "patch.sql");
     assert!(patched.ensure(&*database).await.unwrap_err().to_string().contains("comment"));

@@ -38,19 +38,19 @@ async fn no_way_in_runs_a_down_section() {
     }
 }
 
-/// A comment's wording must not stop a new cluster of a released build. But if the SQL after it
-/// undoes the file, a node must not report that the update is applied.
+/// A comment's wording must not stop a file that only adds. But if the SQL after it may undo the
+/// file, a node must not report that the update is applied.
 #[tokio::test]
-async fn a_doubt_stops_a_node_only_with_evidence() {
+async fn a_doubt_stops_a_node() {
     let worded = format!("-- round up\nCREATE TABLE stock(n);\n-- round down\n{FILL}");
     let database = local();
     ensure(node(&database, 1, app(&[&worded]))).await.unwrap();
     assert_eq!(select(&*database, ROWS).await, ["1"]);
 
-    let mut strict = Schema::of([app(&[&worded])]).unwrap();
-    strict.strict();
-    let error = strict.ensure(&*local()).await.unwrap_err().to_string();
-    assert!(error.contains("0001_a.sql: line 3 may begin a down section"), "{error}");
+    let undoing = app(&[&worded, &format!("{FILL};\n\n-- Rollback\nDELETE FROM stock; {FILL}")]);
+    let error = ensure(node(&database, 1, undoing.clone())).await.unwrap_err();
+    assert!(error.contains("0002_a.sql: line 3 may begin a down section"), "{error}");
+    ensure(node(&database, 1, undoing.running_as_written("0002_a.sql").unwrap())).await.unwrap();
 
     let unknown = app(&[&STOCK.replace("goose", "dbx"), FILL]);
     let database = local();
@@ -240,4 +240,41 @@ async fn a_temporary_table_ends_with_its_update() {
 
     let error = ensure(node(&local(), 1, app(&[STOCK, adds, "DELETE FROM ids"]))).await;
     assert!(error.unwrap_err().contains("add the line `0002_a.sql`"));
+}
+
+/// An unclosed comment must not skip a backfill. One that holds only notes harms nothing.
+#[tokio::test]
+async fn skipped_sql_stops_a_node() {
+    for skipping in ["/* backfill\nUPDATE stock SET n = 2", "SELECT 1 WHERE 0;\0DELETE FROM stock"]
+    {
+        let database = local();
+        let error = ensure(node(&database, 1, app(&[STOCK, FILL, skipping]))).await.unwrap_err();
+        assert!(error.contains("0003_a.sql") && error.contains("run-as-written"), "{error}");
+        assert_eq!(select(&*database, "SELECT count(*) FROM sqlite_master").await, ["0"]);
+    }
+    for harmless in ["/* Update the prices, and delete old ones", "PRAGMA foreign_keys = OFF"] {
+        let module = app(&[STOCK, &format!("{FILL}; {harmless}")]);
+        ensure(node(&local(), 1, module.clone())).await.unwrap();
+
+        let mut strict = Schema::of([module.running_as_written("0002_a.sql").unwrap()]).unwrap();
+        strict.strict();
+        strict.ensure(&*local()).await.unwrap();
+    }
+}
+
+/// The next update must not be skipped for its name. A copy of an update is no update.
+#[tokio::test]
+async fn a_misnamed_update_stops_a_node() {
+    for (name, passes) in [
+        ("0002_b.SQL", false),
+        ("0002_b.sql.txt", false),
+        ("0001_a.sql.txt", true),
+        ("0002_b.sql.off", true),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("0001_a.sql"), STOCK).unwrap();
+        std::fs::write(dir.path().join(name), FILL).unwrap();
+        let passed = ensure(node(&local(), 1, Module::read("app", dir.path()).unwrap())).await;
+        assert_eq!(passed.is_ok(), passes, "{name}: {passed:?}");
+    }
 }

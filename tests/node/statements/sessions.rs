@@ -2,7 +2,7 @@
 
 use super::*;
 
-async fn another(trio: &Trio) -> Session {
+pub(super) async fn another(trio: &Trio) -> Session {
     let database = trio.member(1).open_database(&shop()).await.unwrap();
     Session::new(trio.member(1).clone(), database)
 }

@@ -12,7 +12,6 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-import quire
 
 from tests import support
 
@@ -69,9 +68,8 @@ class Mlflow(Application):
         from mlflow import MlflowClient
         from mlflow.entities import Metric, Param
 
-        with self.assertWarnsRegex(quire.CallbackIgnored, "percentile"):
-            client = MlflowClient(self.program_url, self.program_url)
-            experiment = client.create_experiment("tea")
+        client = MlflowClient(self.program_url, self.program_url)
+        experiment = client.create_experiment("tea")
         client.create_registered_model("blend")
         runs = []
         logged = []

@@ -1,6 +1,7 @@
 //! `quire migrate`, with folders as people and other tools write them.
 
 mod objections;
+mod once;
 mod other_tools;
 mod released;
 mod rules;

@@ -317,6 +317,7 @@ const LASTING_PRAGMAS: &[&str] = &[
     "legacy_alter_table",
     "query_only",
     "recursive_triggers",
+    "secure_delete",
 ];
 
 /// Name and argument of a PRAGMA that has an argument, without their quotes. EXPLAIN may precede

@@ -63,15 +63,16 @@ pub(super) fn wait<T>(runtime: &Handle, call: impl Future<Output = T>) -> T {
 }
 
 impl QuireConnection {
-    /// Makes a connection from a handle, and keeps its settings. Connections that are made from
-    /// one handle share its thread and its sockets.
+    /// Makes a connection from a handle, and begins with its settings.
     ///
     /// Set [`Options::request_ids`], so that writes go on when the leader changes.
     ///
     /// # Errors
     ///
     /// The system cannot start a thread.
-    pub fn new(database: Database) -> ConnectionResult<QuireConnection> {
+    pub fn new(mut database: Database) -> ConnectionResult<QuireConnection> {
+        // PRAGMAs and `last_insert_rowid()` belong to a socket.
+        database.client = database.client.with_own_pool();
         let runtime = database.client().inner.pool.background().own_runtime();
         let no_thread = || ConnectionError::BadConnection("cannot start a thread".to_owned());
         Ok(QuireConnection {

@@ -50,7 +50,7 @@
 //!   `Binary`. The features `chrono` and `time` add `Date`, `Time` and `Timestamp`, and
 //!   `serde_json` adds `Json`. A `Timestamp` is written as `2027-01-02 03:04:05`.
 //! - To write a `DateTime<Utc>` or an `OffsetDateTime`, give the column the type `Timestamptz`. It
-//!   is stored like a `Timestamp`, in UTC.
+//!   is stored like a `TimestamptzSqlite`: `2027-01-02 03:04:05+00:00`.
 //! - Many rows are inserted by one statement only while they set the same columns. So sort a large
 //!   batch whose rows have `None` in different places.
 //! - The results of `sum` and `avg` can be read as `i64` or `f64`.

@@ -187,6 +187,8 @@ impl QuireConnection {
             return Err(DriverError::TransactionLost { cause });
         }
         let committed = wait(&self.runtime, self.session.execute("COMMIT", ()));
+        // Diesel's caller sends no ROLLBACK after a failed commit.
+        self.roll_back();
         let (Err(DriverError::OutcomeUnknown { cause }), Some(id)) = (&committed, id) else {
             return committed.map(drop);
         };

@@ -85,6 +85,12 @@ fn text(value: &Value) -> Option<&str> {
     str::from_utf8(bytes(value)?).ok()
 }
 
+/// Adds to a time in UTC the offset that Diesel's SQLite writes.
+#[cfg(any(feature = "chrono", feature = "time"))]
+fn with_offset(time: Value) -> Value {
+    text(&time).map(|text| Value::from(format!("{text}+00:00"))).unwrap_or(time)
+}
+
 impl<'a> FromSqlRef<'a, Binary, Quire> for &'a [u8] {
     fn from_sql(value: &'a mut QuireValue<'_>) -> deserialize::Result<&'a [u8]> {
         bytes(value.0).ok_or_else(|| mismatch::<[u8]>(value.0))
@@ -118,7 +124,7 @@ mod of_chrono {
         NaiveTime as Time: Value::from;
         NaiveDateTime as Timestamp: |time: &NaiveDateTime| SqliteTime(*time);
         NaiveDateTime as Timestamptz: |time: &NaiveDateTime| SqliteTime(*time);
-        DateTime<Utc> as Timestamptz: |time: &DateTime<Utc>| SqliteTime(*time);
+        DateTime<Utc> as Timestamptz: |time: &DateTime<Utc>| with_offset(SqliteTime(*time).into());
     }
 
     reads! {
@@ -144,7 +150,7 @@ mod of_time {
         time::Date as Date: Value::from;
         time::Time as Time: Value::from;
         PrimitiveDateTime as Timestamp: |time: &PrimitiveDateTime| SqliteTime(*time);
-        OffsetDateTime as Timestamptz: |time: &OffsetDateTime| SqliteTime(*time);
+        OffsetDateTime as Timestamptz: |time: &OffsetDateTime| with_offset(SqliteTime(*time).into());
     }
 
     reads! {

@@ -34,6 +34,7 @@ pub(crate) struct Inner {
     pub(crate) counters: Arc<Counters>,
 }
 
+#[derive(Clone)]
 pub(crate) enum Target {
     Leader(Arc<Leaders>),
     /// One member, leader or not.

@@ -78,13 +78,16 @@ impl de::Visitor<'_> for JsonText {
     }
 }
 
-/// Returns the JSON in `value`, if `V` is the visitor of `serde_json::Value`.
-pub(super) fn for_visitor<V>(value: &Value) -> Option<serde_json::Value> {
+/// Parses a TEXT or a BLOB, if `V` is the visitor of `serde_json::Value`.
+pub(super) fn for_visitor<V>(value: &Value) -> Option<Result<serde_json::Value, String>> {
     if !is_visitor_of::<V, _>(serde_json::Value::deserialize) {
         return None;
     }
-    match value.as_ref().stored() {
-        ValueRef::Text(bytes) | ValueRef::Blob(bytes) => serde_json::from_slice(bytes).ok(),
-        _ => None,
-    }
+    let (ValueRef::Text(bytes) | ValueRef::Blob(bytes)) = value.as_ref().stored() else {
+        return None;
+    };
+    // The parser's message may quote the value.
+    let wrong =
+        |_| "it is no JSON: to read a value of any type, take a `quire_client::Value`".into();
+    Some(serde_json::from_slice(bytes).map_err(wrong))
 }

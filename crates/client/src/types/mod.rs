@@ -19,7 +19,7 @@
 //! | `OffsetDateTime`, `UtcDateTime` | `time` | `2027-01-02T03:04:05Z` | a [time](#times), or seconds since 1970 |
 //! | `SqliteTime` of a time | `chrono`, `time` | `2027-01-02 03:04:05`, in UTC | what its content is read from |
 //! | `Uuid` | `uuid` | BLOB of 16 bytes | the same, or its text |
-//! | `serde_json::Value` | `serde_json` | TEXT with JSON | TEXT or BLOB with JSON, or any other value |
+//! | `serde_json::Value` | `serde_json` | TEXT with JSON | TEXT or BLOB with JSON, a number, NULL |
 //! | `Json<T>` | `serde_json` | TEXT with JSON | TEXT or BLOB with JSON |
 //!
 //! # Times
@@ -50,7 +50,6 @@
 //! - A date with a time is written with a `T`. rusqlite writes a blank.
 //! - `time`'s types are written without a fraction if that is zero. rusqlite writes `.0`.
 //! - JSON's `null` and its numbers are written as TEXT. rusqlite writes NULL, INTEGER and REAL.
-//! - TEXT that is no JSON is read as a string of `serde_json::Value`. rusqlite refuses it.
 //! - A column that is declared BOOLEAN is read as `true` or `false` of `serde_json::Value`.
 //!   rusqlite gives 1 or 0.
 //! - An INTEGER other than 0 and 1 is no `bool`. rusqlite reads it as `true`.

@@ -1,20 +1,9 @@
 //! Compares the values of a call with the parameters of its statements.
 //!
-//! SQLite binds NULL to a parameter that has no value, and released programs may rely on that. So a
-//! missing value is refused only on request.
-
-use std::collections::BTreeSet;
-
-use parking_lot::Mutex;
+//! SQLite would bind NULL to a parameter that has no value. Like rusqlite, the client refuses that.
 
 use crate::wire::{Params, code};
 use crate::{DriverError, sql};
-
-/// Most statements that one process warns of.
-const WARNINGS_MAX: usize = 100;
-
-/// Fingerprints of the statements that were warned of.
-static WARNED: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
 
 #[derive(Clone, Copy)]
 pub(crate) struct ParameterCount {
@@ -23,14 +12,11 @@ pub(crate) struct ParameterCount {
 }
 
 impl ParameterCount {
-    /// Warns of a missing value, or refuses it if `is_strict`.
-    pub(crate) fn check(
-        text: &str,
-        params: &Params,
-        is_strict: bool,
-    ) -> Result<ParameterCount, DriverError> {
+    /// Refuses a call that lacks a value.
+    pub(crate) fn check(text: &str, params: &Params) -> Result<ParameterCount, DriverError> {
         let wanted = match text.contains(['?', ':', '@', '$']) {
             true => sql::pieces(text)
+                .filter(|piece| !creates_virtual_table(piece.text))
                 .map(|piece| sql::parameters(piece.text))
                 .fold(0, usize::saturating_add),
             false => 0,
@@ -42,19 +28,7 @@ impl ParameterCount {
         if count.given >= wanted || is_harmless() {
             return Ok(count);
         }
-        if is_strict {
-            return Err(DriverError::Invalid(count.to_string()));
-        }
-
-        let fingerprint = sql::fingerprint(text);
-        let mut warned = WARNED.lock();
-        if warned.len() < WARNINGS_MAX && warned.insert(fingerprint) {
-            tracing::warn!(
-                statement = sql::redact::redact(text),
-                "{count}, so the others are NULL; `strict=true` in the URL refuses such a call"
-            );
-        }
-        Ok(count)
+        Err(DriverError::Invalid(format!("{count}: pass None for NULL")))
     }
 
     /// Adds the numbers to the server's error for a surplus value, which has none.
@@ -68,6 +42,12 @@ impl ParameterCount {
             error => error,
         }
     }
+}
+
+/// The arguments of its module are only text.
+fn creates_virtual_table(statement: &str) -> bool {
+    sql::Verb::of(statement) == sql::Verb::Create
+        && sql::words(statement).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("VIRTUAL"))
 }
 
 impl std::fmt::Display for ParameterCount {

@@ -292,6 +292,7 @@ impl<'r> Deserializer<'r> for ValueDe<'r> {
         if self.may_be_json
             && let Some(json) = super::json::for_visitor::<V>(self.value)
         {
+            let json = json.map_err(<Mismatch as de::Error>::custom)?;
             return json.deserialize_any(visitor).map_err(de::Error::custom);
         }
 

@@ -8,6 +8,7 @@
 //! transaction is committed even if the node must wait. The level is written only if it differs
 //! from the stored level, so that repeated checks write nothing.
 
+pub(crate) mod derived;
 pub(crate) mod join;
 pub(crate) mod level;
 mod publications;
@@ -51,6 +52,8 @@ pub(super) struct Own {
     /// Directory of the patch file and the database's backup.
     pub(super) dir: PathBuf,
     pub(super) registration: Option<Registration>,
+    /// True if the program has not given that registration.
+    pub(super) is_derived: bool,
     /// Id of the database before the attempt: see [`id_of`](crate::database::id_of).
     pub(super) database_id: u64,
 }
@@ -246,14 +249,12 @@ async fn publish_own(own: &Own, tx: &mut dyn Tx) -> Result<Option<Arrival>, Erro
     ensure_levels(tx).await?;
     if let Some(registration) = &own.registration {
         let before = stored_level(tx, registration).await?;
-        join::register(tx, registration, &own.level).await?;
+        register(tx, registration, own).await?;
         publications::record(tx, registration.id, own).await?;
         return Ok(Some(before.map_or(Arrival::Joins, Arrival::Returns)));
     }
 
-    if unclustered {
-        publications::warn_of_shared_row(tx, own).await?;
-    } else if count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
+    if !unclustered && count_own(tx, "SELECT count(*) FROM quire_nodes", params![]).await? == 0 {
         return Ok(None);
     }
     let address = if unclustered { UNCLUSTERED } else { &own.address };
@@ -261,6 +262,17 @@ async fn publish_own(own: &Own, tx: &mut dyn Tx) -> Result<Option<Arrival>, Erro
     let id = published.within("failed to update node version info")?;
     publications::record(tx, id, own).await?;
     Ok(Some(Arrival::Unregistered))
+}
+
+pub(super) async fn register(
+    tx: &mut dyn Tx,
+    registration: &Registration,
+    own: &Own,
+) -> Result<(), Error> {
+    if own.is_derived {
+        derived::make_room(tx, registration).await?;
+    }
+    join::register(tx, registration, &own.level).await
 }
 
 /// Returns the level in the row of a node that has passed the gate before.

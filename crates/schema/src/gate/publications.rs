@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Own, UNCLUSTERED};
+use super::Own;
 use crate::database::Tx;
 use crate::database::query::{execute, has_table, rows};
 use crate::error::{DatabaseErrorKind, Error};
@@ -64,23 +64,4 @@ pub(super) async fn all(tx: &mut dyn Tx) -> Result<Vec<(i64, u64)>, Error> {
 pub(super) async fn in_database(tx: &mut dyn Tx, id: u64) -> Result<BTreeSet<u64>, Error> {
     let here = all(tx).await?.into_iter().filter(|(_, database)| *database == id);
     Ok(here.map(|(node, _)| node.cast_unsigned()).collect())
-}
-
-/// Warns if the row of the unclustered node was last used from another address.
-pub(super) async fn warn_of_shared_row(tx: &mut dyn Tx, own: &Own) -> Result<(), Error> {
-    if !exists(tx).await? {
-        return Ok(());
-    }
-    let sql = "SELECT p.address FROM quire_publications p JOIN quire_nodes n ON n.id = p.node_id \
-               WHERE n.address = ? AND p.address <> ? AND p.database_id = ?";
-    let params = params![UNCLUSTERED, &own.address, own.database_id.cast_signed()];
-    if let Some(other) = rows::<String>(tx, sql, params).await?.pop() {
-        tracing::warn!(
-            address = own.address,
-            other,
-            "another address has used this instance's row of the gate; if both run, a migration \
-             does not wait for the other: give each instance a Registration"
-        );
-    }
-    Ok(())
 }

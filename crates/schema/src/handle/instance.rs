@@ -5,7 +5,7 @@
 //! whole database. So each heartbeat and each [`Cluster::transaction`] looks at both.
 //!
 //! *Invariant*: once the gate was open, no such transaction runs on a schema that the build cannot
-//! use. Nothing here migrates, and nothing removes the row of another instance.
+//! use. Nothing here migrates.
 
 use std::sync::{Arc, Weak};
 
@@ -14,10 +14,11 @@ use tokio::time::{sleep, timeout};
 
 use super::{Cluster, Inner};
 use crate::database::query::{execute, rows};
+use crate::database::retry::Deadline;
 use crate::database::transaction::run;
-use crate::database::{Replicated, Tx};
+use crate::database::{Database, Replicated, Tx};
 use crate::error::{DatabaseError, DatabaseErrorKind, Error};
-use crate::gate::{Own, join};
+use crate::gate::{self, Own, join};
 use crate::nodes::{BACKGROUND_UPDATE, HEARTBEAT_EVERY};
 use crate::{Gate, Registration, Retries, Status, Work, with_present_names};
 use quire_client::wire::DatabaseVersion;
@@ -67,9 +68,16 @@ impl Cluster {
         // The row must protect the running transactions until they have ended.
         self.close().await;
         let Some(registration) = &self.inner.parts.registration else { return Ok(()) };
-        self.inner.gate.send_replace(Gate::Failed("this instance has left".to_owned()));
+        self.remove_row(&*database, registration, self.deadline()).await
+    }
 
-        let deadline = self.deadline();
+    pub(super) async fn remove_row(
+        &self,
+        database: &dyn Database,
+        registration: &Registration,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        self.inner.gate.send_replace(Gate::Failed("this instance has left".to_owned()));
         let remove = |mut tx: Work| async move {
             // A successor may have taken over the id.
             let Registration { id, name, address } = registration;
@@ -77,16 +85,15 @@ impl Cluster {
             Ok(execute(&mut *tx, sql, params![id.cast_signed(), name, address]).await?)
         };
         let mut retries = Retries::default();
-        while let Err(error) = run(&*database, deadline, remove).await {
+        while let Err(error) = run(database, deadline, remove).await {
             retries.wait(&*self.inner.parts.sleeper, deadline, super::retriable(error)?).await?;
         }
         Ok(())
     }
 
     /// Returns the registration, unless the caller looks after the row by itself.
-    fn attended(&self) -> Option<&Registration> {
-        let parts = &self.inner.parts;
-        parts.registration.as_ref().filter(|_| !parts.is_member)
+    fn attended(&self) -> Option<Registration> {
+        self.registration().filter(|_| !self.inner.parts.is_member)
     }
 
     /// Begins to look after the row that a check of the gate has written.
@@ -119,7 +126,7 @@ impl Cluster {
         let was_open = self.inner.instance.lock().opened.is_some();
         let Some(registration) = self.attended().filter(|_| was_open) else { return Ok(false) };
         let has_row =
-            self.look(tx, registration).await.map_err(|error| self.note_unusable(error))?;
+            self.look(tx, &registration).await.map_err(|error| self.note_unusable(error))?;
         Ok(!has_row)
     }
 
@@ -173,9 +180,12 @@ impl Cluster {
         let has_lost_row = self.has_lost_row(&mut *tx).await;
         tx.rollback().await?;
 
-        let replaced = opened.filter(|own| own.database_id != database_id);
-        if let Some(own) = replaced.filter(|_| has_lost_row.is_ok()) {
-            return self.register_again(Own { database_id, ..(*own).clone() }, registration).await;
+        // A derived row is removed while its instance is paused or cut off.
+        let lacks_row = |own: &Arc<Own>| {
+            own.database_id != database_id || own.is_derived && has_lost_row == Ok(true)
+        };
+        if let Some(own) = opened.filter(lacks_row).filter(|_| has_lost_row.is_ok()) {
+            return self.register_again(Own { database_id, ..(*own).clone() }, &registration).await;
         }
         if has_lost_row == Ok(true) && database.existing_id().await? == Some(database_id) {
             self.close_gate(REMOVED.to_owned());
@@ -184,18 +194,20 @@ impl Cluster {
         Ok(write_politely(driver, &sql, registration.id).await?)
     }
 
-    /// Writes this instance's row into a database that has replaced the one that it knew.
+    /// Writes this instance's row into a database that has lost it, or has replaced the one it knew.
     async fn register_again(&self, own: Own, registration: &Registration) -> Result<(), Error> {
         let own = &Arc::new(own);
         let database = self.database()?;
         let registered = run(&*database, self.deadline(), |mut tx| async move {
             self.schema()?.check_usable(&mut *tx).await?;
-            join::register(&mut *tx, registration, &own.level).await?;
+            gate::register(&mut *tx, registration, own).await?;
             join::complete_own_row(&mut *tx, registration, own).await
         });
         registered.await.map_err(|error| self.note_unusable(error))?;
 
-        tracing::warn!("the database was replaced; its schema fits, so this instance goes on");
+        tracing::warn!(
+            "the database was replaced, or has lost this instance's row; its schema fits, so this instance goes on"
+        );
         self.inner.instance.lock().opened = Some(own.clone());
         self.inner.gate.send_replace(Gate::Ready);
         Ok(())

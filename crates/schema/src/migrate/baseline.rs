@@ -2,15 +2,14 @@
 //!
 //! *Invariant*: unless the user says to ignore the histories, the first run runs no file that one of
 //! them lists, and no file is recorded without running that they show to be missing. After the
-//! first run, a number alone keeps no file from running.
+//! first run, a number alone keeps a file from running only if the history has gained it since.
 
 use super::takeover::{Advice, Files, Takeover};
-use crate::database::Tx;
-use crate::database::query::rows;
+use crate::as_written;
 use crate::error::Error;
 use crate::sections::{DownSection, Sections};
 use crate::statement::{self, Use, is_listed};
-use quire_client::{params, sql};
+use quire_client::sql;
 
 /// What a run is about to do with the numbered files.
 pub(crate) struct Start {
@@ -20,6 +19,8 @@ pub(crate) struct Start {
     pub(crate) is_first_run: bool,
     /// Position of the last file that is only recorded.
     pub(crate) baseline: Option<usize>,
+    /// Positions of the files that are listed in `run-as-written`.
+    pub(crate) as_written: Vec<usize>,
 }
 
 impl Start {
@@ -36,7 +37,7 @@ impl Start {
 struct NoTables;
 
 /// Returns the tables that exist after these files have run.
-fn tables_after(texts: &[&str]) -> Vec<String> {
+pub(super) fn tables_after(texts: &[&str]) -> Vec<String> {
     let mut tables: Vec<String> = Vec::new();
     for text in texts {
         let up = Sections::of("", text, DownSection::ByComments).up;
@@ -104,25 +105,30 @@ impl Takeover {
 
         // A deployment may still use the other tool. But a project that has merged its old files
         // uses their numbers again, and a library counts its own migrations.
-        self.fits_files() && start.to_run().any(|place| self.identifies(place))
+        let mut judged = start.to_run().filter(|place| !start.as_written.contains(place));
+        self.fits_files() && judged.any(|place| self.identifies(place))
     }
 
-    /// Names the first file that runs although another tool may have applied it.
-    fn warn_of_repeat(&self, files: &Files<'_>, start: &Start) -> Option<String> {
-        // The numbers of a history that goes beyond our files are those of files that were merged.
-        let may_have_run = |place: &usize| {
-            let has_number = self.has_same(*place) || self.precedes_failed(*place);
-            self.identifies(*place) || has_number && self.fits_files()
-        };
-        let Some(place) = start.to_run().find(may_have_run) else {
-            return self.show_twin(files, start.to_run().next()?);
-        };
-        Some(format!(
-            "{} runs as a new file, although the history of {} has its number: if that tool still \
-             applies your files, stop it, because they run twice",
-            files.versions.path(place).escape_debug(),
-            self.sources()
-        ))
+    /// Fails if another tool has applied the number of a pending file since Quire's first run.
+    fn check_gained(
+        &self,
+        files: &Files<'_>,
+        start: &Start,
+        advice: &Advice<'_>,
+    ) -> Result<(), Error> {
+        let is_gained = |place: &usize| self.gained.contains(place) && !self.differs(*place);
+        let mut judged = start.to_run().filter(|place| !start.as_written.contains(place));
+        let Some(first) = judged.find(is_gained) else { return Ok(()) };
+        let last = start.to_run().filter(is_gained).last().unwrap_or(first);
+        let name = files.versions.path(first);
+        Err(Error::other(format!(
+            "{} would run twice, because the history of {} has gained its number since Quire's \
+             first run: stop using that tool, and pass {} to record what it has applied; {}",
+            name.escape_debug(),
+            self.sources(),
+            (advice.baseline)(last),
+            as_written::advice(name)
+        )))
     }
 
     /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
@@ -145,7 +151,11 @@ impl Takeover {
             return Err(Error::other(explained()));
         }
 
-        let mut warning = self.warn_of_repeat(files, start);
+        if !start.is_first_run {
+            self.check_gained(files, start, advice)?;
+        }
+
+        let mut warning = start.to_run().next().and_then(|first| self.show_twin(files, first));
 
         let edited = start.recorded().filter(|place| self.edited.contains(place));
         let edited: Vec<String> = edited.map(|place| name(place).to_string()).collect();
@@ -163,7 +173,10 @@ impl Takeover {
         }
 
         let is_proven = |place: usize| {
-            self.has_same(place) || self.precedes_failed(place) || self.has_failed(place)
+            self.has_same(place)
+                || self.precedes_failed(place)
+                || self.has_failed(place)
+                || self.gained.contains(&place) && !self.differs(place)
         };
         let Some(place) = start.recorded().find(|place| !is_proven(*place)) else {
             return Ok(warning);
@@ -202,19 +215,4 @@ impl Takeover {
         }
         Ok(Some(format!("{covers}, which the history of {} does not confirm", self.sources())))
     }
-}
-
-/// Returns the warning for a database that has tables, but no history and no baseline.
-pub(crate) async fn warn_of_tables(tx: &mut dyn Tx, option: &str) -> Result<String, Error> {
-    let mut warning = format!(
-        "the database had tables, but no history of migrations, so all files run: if it contains \
-         the first ones, that needs {option}"
-    );
-
-    // Programs without a tool often count their migrations there.
-    let version = rows::<i64>(tx, "PRAGMA user_version", params![]).await?.pop().unwrap_or(0);
-    if version != 0 {
-        warning += &format!(" (its user_version is {version})");
-    }
-    Ok(warning)
 }

@@ -17,15 +17,18 @@ pub struct Body {
 impl Body {
     /// Reads a text by its comments alone.
     pub fn of(text: &str) -> Result<Body, Error> {
-        Body::of_file("FILE", text, DownSection::ByComments)
+        Body::of_file("FILE", text, DownSection::ByComments, false)
     }
 
-    pub(super) fn of_file(name: &str, text: &str, down: DownSection) -> Result<Body, Error> {
+    pub(super) fn of_file(
+        name: &str,
+        text: &str,
+        down: DownSection,
+        is_as_written: bool,
+    ) -> Result<Body, Error> {
         let text = without_lone_cr(text.trim_end_matches(quire_text::is_invisible));
         let sections = Sections::of(name, &text, down);
-        if let Some(doubt) = sections.doubt {
-            return Err(Error::other(doubt.text));
-        }
+        sections.check(is_as_written)?;
         let sql = sections::blank(&sections.up, &transaction_bounds(&sections.up)?);
         Ok(Body { sql, has_down_section: sections.has_down })
     }

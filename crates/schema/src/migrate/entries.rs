@@ -155,7 +155,11 @@ pub(super) fn is_repeatable(path: &str) -> bool {
 
 /// Returns the database other than SQLite that a file is for, if its name says so.
 pub(super) fn other_dialect(path: &str) -> Option<&str> {
-    number::file_name(path).split('.').skip(1).find(|part| is_listed(part, OTHER_DIALECTS))
+    number::file_name(path).split('.').skip(1).find(|part| is_other_dialect(part))
+}
+
+pub(super) fn is_other_dialect(word: &str) -> bool {
+    is_listed(word, OTHER_DIALECTS)
 }
 
 fn words(path: &str) -> impl Iterator<Item = &str> {

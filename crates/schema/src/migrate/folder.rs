@@ -54,6 +54,10 @@ pub struct Folder {
     /// Files that run after the numbered ones, whenever they have changed.
     pub(super) repeatables: Vec<File>,
     pub(super) journal: Journal,
+    /// Files of that journal that the folder lacks.
+    pub(super) lacking: Vec<String>,
+    /// SQL files in the directories that are not read.
+    pub(super) unread: Vec<String>,
     pub(super) placeholders: Values,
     /// True when the order by date differs from that by number.
     pub(super) is_reordered: bool,
@@ -132,10 +136,9 @@ impl Folder {
         for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
             file.is_as_written = as_written.contains(&file.name);
         }
-        order::check_journal(&mut folder, selection);
+        folder.lacking = order::lacking(&folder, selection);
         order::sort(&mut folder, selection);
         folder.warn_of_placeholders();
-        folder.warn_of_other_dialect();
         Ok(folder)
     }
 
@@ -167,19 +170,6 @@ impl Folder {
         }
         warnings.extend(unused.iter().map(|name| format!("no file has the placeholder {name:?}")));
         self.warnings.extend(warnings);
-    }
-
-    fn warn_of_other_dialect(&mut self) {
-        let warning = self.all().filter(|file| !file.is_as_written).find_map(|file| {
-            let dialect = entries::other_dialect(&file.name)?;
-            Some(format!(
-                "{} seems to be only for {dialect}: to leave out such files, pass \
-                 --skip '*.{dialect}.{}'",
-                file.name.escape_debug(),
-                file.name.split_once(&format!(".{dialect}."))?.1.escape_debug()
-            ))
-        });
-        self.warnings.extend(warning);
     }
 
     /// Returns the numbered files, and then the repeatable ones.
@@ -284,6 +274,7 @@ impl Folder {
                 paths.extend(below);
             } else {
                 self.warn_of_unread(&path, &below);
+                self.unread.extend(below);
                 paths.push(path);
             }
         }

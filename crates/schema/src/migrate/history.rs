@@ -140,6 +140,15 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<Applied>, Error> {
     Ok(applied)
 }
 
+/// Returns the time of the first run, in seconds since 1970.
+pub(super) async fn first_run(tx: &mut dyn Tx) -> Result<Option<i64>, Error> {
+    if !has_table(tx, "quire_migrations").await? {
+        return Ok(None);
+    }
+    let sql = "SELECT CAST(min(applied_at) AS INTEGER) FROM quire_migrations";
+    Ok(rows(tx, sql, params![]).await?.pop().flatten())
+}
+
 pub(super) async fn insert(tx: &mut dyn Tx, folder: &Folder, file: &File) -> Result<(), Error> {
     let is_numbered_sql = file.number.is_some() && file.text.is_some();
     let format = if is_numbered_sql { FORMAT_SQL } else { FORMAT_OTHER };

@@ -11,6 +11,9 @@
 //! | `other_tools`, `takeover` | the histories of other tools, and the baseline that they imply |
 //! | `proof` | whether a row of such a history is about our file |
 //! | `baseline` | whether a baseline fits the histories |
+//! | `inherited` | what those histories held at Quire's first run |
+//! | `untracked` | files that must not run on a database without a history |
+//! | `departures` | files that the folder's own tool would run in another way |
 //! | `plan` | the files that a run records or runs |
 //!
 //! *Invariant*: one transaction reads the history, runs all pending files and records them. So a
@@ -18,9 +21,11 @@
 
 pub(crate) mod baseline;
 mod body;
+mod departures;
 pub(crate) mod entries;
 mod folder;
 mod history;
+mod inherited;
 mod number;
 pub(crate) mod order;
 mod other_tools;
@@ -28,6 +33,7 @@ mod plan;
 mod proof;
 mod settings;
 pub(crate) mod takeover;
+pub(crate) mod untracked;
 pub(crate) mod versions;
 
 use std::time::Duration;
@@ -52,8 +58,6 @@ pub use folder::{Folder, Selection};
 pub use history::{Entry, State};
 pub use number::Number;
 
-const UNLISTED: &str = "drizzle runs no file that its journal lacks: --skip leaves out such a file";
-
 /// Settings of one run.
 pub struct Migration<'a> {
     pub folder: &'a Folder,
@@ -65,7 +69,8 @@ pub struct Migration<'a> {
     /// Begins each file with foreign keys on. Otherwise they stay off, and a broken reference is
     /// only a warning.
     pub has_foreign_keys: bool,
-    /// Refuses a database that has tables but no history. Otherwise that is only a warning.
+    /// Refuses a database that has tables but no history. Otherwise only files that would change
+    /// its rows are refused.
     pub needs_history: bool,
     /// Runs no file, and only accepts the present text of the applied ones.
     pub is_repair: bool,
@@ -231,7 +236,8 @@ impl Migration<'_> {
     ) -> Result<ForeignKeys, Error> {
         let name = &file.name;
         let text = file.text.as_deref().unwrap_or_default();
-        let Body { sql, has_down_section } = Body::of_file(name, text, file.down).within(name)?;
+        let Body { sql, has_down_section } =
+            Body::of_file(name, text, file.down, file.is_as_written).within(name)?;
         let unfilled = self.check_placeholders(file, &sql).within(name)?;
 
         let mut tx = WithAlterColumn(tx);
@@ -242,9 +248,6 @@ impl Migration<'_> {
         for warning in unfilled.into_iter().chain(ran.warnings) {
             report.warn(name, &warning);
         }
-        if file.number.is_some() && self.folder.journal.omits(name) && !file.is_as_written {
-            report.warn(name, UNLISTED);
-        }
         let action = match (quire_client::sql::is_blank(&sql), has_down_section) {
             (_, true) => Action::RanUpSection,
             (true, false) => Action::RanNothing,
@@ -254,7 +257,8 @@ impl Migration<'_> {
         Ok(ran.keys)
     }
 
-    /// Refuses a placeholder without a value, or returns a warning if it may be meant as text.
+    /// Refuses a placeholder without a value, unless it may be meant as text. Returns a warning
+    /// of a value that is not used.
     fn check_placeholders(&self, file: &File, sql: &str) -> Result<Option<String>, Error> {
         if file.is_as_written {
             let mut all = placeholders::find(sql).into_iter();
@@ -269,12 +273,12 @@ impl Migration<'_> {
             }));
         }
 
-        // A user who gives values has files with placeholders, and may have misspelled a name. A
-        // repeatable file would replace the value of its last run.
+        // A user who gives values has files with placeholders, and may have misspelled a name. In a
+        // file of Flyway, each is one.
         let values = &self.folder.placeholders;
-        let expects_values = !values.is_empty() || file.number.is_none();
+        let expects_values =
+            !values.is_empty() || file.number.is_none() || number::is_flyway(&file.name);
 
-        let mut warning = None;
         for found in placeholders::find(sql) {
             if found.need == Need::Never || values.contains_key(found.name) {
                 continue;
@@ -288,11 +292,8 @@ impl Migration<'_> {
                 let advice = as_written::advice(&file.name);
                 return Err(Error::other(format!("{cause}; {advice}")));
             }
-            if number::is_flyway(&file.name) {
-                warning.get_or_insert_with(|| format!("{cause}, unless it is text"));
-            }
         }
-        Ok(warning)
+        Ok(None)
     }
 
     /// Adds the option that may get past a failed statement.
@@ -319,8 +320,6 @@ impl Migration<'_> {
         } else if cause.text.contains("no such function") {
             "if the application defines it, let the application migrate an SQLite file, import \
              that, and pass --baseline"
-        } else if self.folder.journal.omits(file) {
-            UNLISTED
         } else {
             return error;
         };

@@ -7,20 +7,35 @@ use std::time::{Duration, UNIX_EPOCH};
 /// Digits of a time of day, down to milliseconds.
 const TIME_DIGITS: usize = 9;
 
+/// A whole number of any length.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Part {
+    length: usize,
+    /// Without zeros at the start.
+    digits: String,
+}
+
+impl Part {
+    fn of(digits: &str) -> Part {
+        let digits = digits.trim_start_matches('0');
+        Part { length: digits.len(), digits: digits.to_owned() }
+    }
+}
+
 /// Identity of a file. A version such as `V1.2` and a date have several parts.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Number {
-    parts: Vec<u64>,
+    parts: Vec<Part>,
     /// Number of a file within a numbered directory, as in `1.4/02_b.sql`.
-    inner: Vec<u64>,
+    inner: Vec<Part>,
 }
 
 impl Number {
     /// Reads the number of a path within the folder.
     pub fn of(path: &str) -> Option<Number> {
         let mut numbered = numbered_components(path).map(|name| parse(&digit_groups(name)));
-        let parts = numbered.next()??;
-        let inner = numbered.flatten().flatten().collect();
+        let parts = numbered.next()?;
+        let inner = numbered.flatten().collect();
         Some(Number { parts, inner })
     }
 
@@ -32,7 +47,7 @@ impl Number {
     /// Returns the number without the zeros at its end, because Flyway takes 1.0 for 1.
     pub(super) fn trimmed(&self) -> Number {
         let mut number = self.clone();
-        while number.parts.len() > 1 && number.parts.last() == Some(&0) {
+        while number.parts.len() > 1 && number.parts.last() == Some(&Part::of("0")) {
             number.parts.pop();
         }
         number
@@ -53,9 +68,9 @@ pub(super) fn file_name(path: &str) -> &str {
 pub(super) fn spelled(path: &str) -> String {
     let name = numbered_components(path).next().unwrap_or_default();
     let groups = digit_groups(name);
-    match (groups.as_slice(), parse(&groups)) {
-        ([_], Some(parts)) => parts.iter().map(u64::to_string).collect(),
-        ([first, ..], _) if is_year_or_day(first) => groups.join("-"),
+    match groups.as_slice() {
+        [only] => format!("{:0>1}", Part::of(only).digits),
+        [first, ..] if is_year_or_day(first) => groups.join("-"),
         _ => groups.join("."),
     }
 }
@@ -73,8 +88,8 @@ fn numbered_components(path: &str) -> impl Iterator<Item = &str> {
     path.split('/').filter(|name| !digit_groups(name).is_empty())
 }
 
-fn parse(groups: &[&str]) -> Option<Vec<u64>> {
-    groups.iter().map(|digits| digits.parse().ok()).collect()
+fn parse(groups: &[&str]) -> Vec<Part> {
+    groups.iter().map(|digits| Part::of(digits)).collect()
 }
 
 fn is_year_or_day(digits: &str) -> bool {
@@ -93,7 +108,7 @@ fn digit_groups(name: &str) -> Vec<&str> {
 
     let mut groups = vec![first];
     while let Some((digits, after)) = rest.strip_prefix(is_separator).map(split_digits)
-        && digits.parse::<u64>().is_ok()
+        && !digits.is_empty()
         // The digit in `20240101_2fa.sql` belongs to a word.
         && !after.starts_with(char::is_lowercase)
     {

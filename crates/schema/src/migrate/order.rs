@@ -101,17 +101,13 @@ pub(super) fn sort(folder: &mut Folder, selection: &Selection) {
     });
 }
 
-/// Warns of a file that drizzle's journal lists, and that the folder lacks.
-pub(super) fn check_journal(folder: &mut Folder, selection: &Selection) {
+/// Returns the files that drizzle's journal lists, and that the folder lacks.
+pub(super) fn lacking(folder: &Folder, selection: &Selection) -> Vec<String> {
     let present: BTreeSet<&str> = folder.files.iter().map(|file| file.name.as_str()).collect();
     let is_left_out = |name: &str| selection.skip.iter().any(|it| entries::matches(it, name));
-    let missing = folder.journal.files().find(|name| !present.contains(name) && !is_left_out(name));
-    if let Some(name) = missing.map(str::escape_debug) {
-        folder.warnings.push(format!(
-            "{JOURNAL} lists {name}, which is missing in the folder: put it back; only if no \
-             database needs it, pass --skip {name}"
-        ));
-    }
+    let lacking =
+        folder.journal.files().filter(|name| !present.contains(name) && !is_left_out(name));
+    lacking.map(str::to_owned).collect()
 }
 
 /// Refuses a pending file that may be no migration of its own, but belongs to one with its number.

@@ -33,6 +33,8 @@ pub(super) struct Row {
     pub(super) outcome: Outcome,
     /// The tool's checksum of the file, where we need it.
     pub(super) checksum: String,
+    /// Seconds since 1970, if the tool stores a time and no checksum.
+    pub(super) applied_at: Option<i64>,
 }
 
 /// How a history names a file.
@@ -229,6 +231,9 @@ const GOOSE: Shape = Shape {
             AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
 };
 
+/// The columns with a version and its time, in the tables of goose and of Diesel.
+const TIMES: [[&str; 2]; 2] = [["version_id", "tstamp"], ["version", "run_on"]];
+
 /// A history has at most this many rows, so a large table of the application is not read whole.
 const ROWS_MAX: usize = 100_000;
 
@@ -250,7 +255,15 @@ pub(super) async fn read(tx: &mut dyn Tx) -> Result<Vec<History>, Error> {
                 && shape.columns.split(' ').all(|wanted| columns.iter().any(|it| it == wanted))
         };
         let Some(shape) = SHAPES.iter().find(fits) else { continue };
-        let rows = read_rows(tx, shape, &table).await.within(format!("the table {table:?}"))?;
+        let mut rows = read_rows(tx, shape, &table).await.within(format!("the table {table:?}"))?;
+        if let Some(times) =
+            TIMES.iter().find(|it| it.iter().all(|name| columns.iter().any(|it| it == name)))
+        {
+            let times = read_times(tx, times, &table).await?;
+            for row in &mut rows {
+                row.applied_at = times.get(&row.version).copied().flatten();
+            }
+        }
         histories.push(History {
             tool: shape.tool,
             table,
@@ -280,7 +293,20 @@ async fn read_rows(tx: &mut dyn Tx, shape: &Shape, table: &str) -> Result<Vec<Ro
             "forgotten" => Outcome::Forgotten,
             _ => Outcome::Failed,
         };
-        Row { version, outcome, checksum }
+        Row { version, outcome, checksum, applied_at: None }
     };
     Ok(stored.into_iter().map(row).collect())
+}
+
+async fn read_times(
+    tx: &mut dyn Tx,
+    [version, time]: &[&str; 2],
+    table: &str,
+) -> Result<BTreeMap<String, Option<i64>>, Error> {
+    let sql = format!(
+        "SELECT coalesce(CAST({version} AS TEXT), ''), max(CAST(strftime('%s', {time}) AS INTEGER)) \
+         FROM {} GROUP BY 1 LIMIT {ROWS_MAX}",
+        lexer::quoted(table)
+    );
+    Ok(rows(tx, &sql, params![]).await?.into_iter().collect())
 }

@@ -3,14 +3,17 @@
 //! *Invariant*: a file that a database has applied is only compared, and never judged again.
 
 use super::Migration;
-use super::baseline::{Start, warn_of_tables};
+use super::baseline::Start;
+use super::departures;
 use super::folder::{File, Folder};
 use super::history::{self, Comparison, State};
 use super::number::{self, Number};
 use super::order;
 use super::takeover::{Advice, Files, Takeover};
+use super::untracked::{self, Untracked};
 use crate::database::Tx;
 use crate::error::Error;
+use crate::sections::Sections;
 
 pub(super) struct Plan<'a> {
     pub(super) pending: Vec<Pending<'a>>,
@@ -79,6 +82,11 @@ impl<'a> Plan<'a> {
             pending.push(Pending { file, is_baseline });
         }
         order::check_shared_numbers(folder, &judged)?;
+        let is_done = |place: &usize| {
+            comparison.files[*place].applied_at.is_some() || Some(*place) <= baseline
+        };
+        let done = (0..folder.files.len()).rfind(is_done).map(|place| &folder.files[place]);
+        departures::check(folder, &judged, done, others.takeover.has_history())?;
 
         let lacks_history = is_first_run && has_content && baseline.is_none();
         if lacks_history && !run.ignores_history {
@@ -88,8 +96,9 @@ impl<'a> Plan<'a> {
                      it contains with --baseline, or pass --ignore-history to run all files",
                 ));
             }
-            warnings.push(warn_of_tables(tx, "--baseline").await?);
+            check_untracked(tx, &pending).await?;
         }
+        others.takeover.remember(tx, run.ignores_history).await?;
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         warnings.extend(warn_of_directories(&pending));
         Ok(Plan { pending, lacks_history, warnings })
@@ -127,7 +136,8 @@ impl<'a> Others<'a> {
     ) -> Result<Others<'a>, Error> {
         let texts = folder.files.iter().map(|file| file.text.as_deref()).collect();
         let files = Files { versions: folder.versions(), texts, journal: &folder.journal };
-        let takeover = Takeover::read(tx, &files, "quire_migrations").await?;
+        let since = history::first_run(tx).await?;
+        let takeover = Takeover::read(tx, &files, "quire_migrations", since).await?;
         let is_pending = |place: &usize| comparison.files[*place].applied_at.is_none();
         let pending = (0..folder.files.len()).filter(is_pending).collect();
         Ok(Others { folder, files, takeover, pending })
@@ -179,7 +189,9 @@ impl<'a> Others<'a> {
             baseline: &|place| format!("--baseline {}", self.files.versions.baseline(place)),
             ignore_history: "add --ignore-history",
         };
-        let start = Start { pending: self.pending.clone(), is_first_run, baseline };
+        let is_as_written = |place: &usize| self.folder.files[*place].is_as_written;
+        let as_written = self.pending.iter().copied().filter(is_as_written).collect();
+        let start = Start { pending: self.pending.clone(), is_first_run, baseline, as_written };
         let judged = self.takeover.judge(&self.files, &start, &advice);
         let hint =
             "if the dates of different widths were applied as plain numbers, pass --numeric-order";
@@ -188,6 +200,18 @@ impl<'a> Others<'a> {
             judged => judged,
         }
     }
+}
+
+async fn check_untracked(tx: &mut dyn Tx, pending: &[Pending<'_>]) -> Result<(), Error> {
+    let files = pending.iter().map(|it| it.file);
+    let up =
+        |file: &File| Sections::of(&file.name, file.text.as_deref().unwrap_or(""), file.down).up;
+    let ups: Vec<String> = files.clone().map(up).collect();
+    let files: Vec<Untracked<'_>> = files
+        .zip(&ups)
+        .map(|(file, sql)| Untracked { name: &file.name, sql, is_as_written: file.is_as_written })
+        .collect();
+    untracked::check(tx, &files, "--baseline").await
 }
 
 /// Names two files that most other tools would run in the opposite order.

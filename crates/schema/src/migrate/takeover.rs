@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
+use super::inherited::Inherited;
 use super::order::Journal;
 use super::other_tools::{self, History, Key, Outcome, Row};
 use super::proof::{Proof, flyway_checksum, hex};
@@ -66,16 +67,21 @@ pub(crate) struct Takeover {
     unknown: Option<String>,
     /// Flyway's checksum of each applied repeatable file.
     repeated: BTreeMap<String, String>,
+    inherited: Inherited,
+    /// Positions of the files whose numbers a history has gained since Quire's first run.
+    pub(super) gained: BTreeSet<usize>,
 }
 
 impl Takeover {
-    /// Reads the histories, except for the table `own`.
+    /// Reads the histories, except for the table `own`. `since` is the time of Quire's first run.
     pub(crate) async fn read(
         tx: &mut dyn Tx,
         files: &Files<'_>,
         own: &str,
+        since: Option<i64>,
     ) -> Result<Takeover, Error> {
-        let mut takeover = Takeover::default();
+        let inherited = Inherited::read(tx, since).await?;
+        let mut takeover = Takeover { inherited, ..Takeover::default() };
         for history in other_tools::read(tx).await? {
             if history.table != own {
                 takeover.add(&history, files);
@@ -97,6 +103,10 @@ impl Takeover {
             return;
         }
         self.tables.push(history.table.clone());
+        // Any other history has names or checksums, which tell its files from ours.
+        if history.key == Key::Version && history.proof == Proof::Nothing {
+            self.gained.extend(self.inherited.compare(history, &places, files));
+        }
         if !history.rows.is_empty() {
             let table = history.table.escape_debug();
             self.sources.push(format!("{} (table {table})", history.tool));
@@ -160,6 +170,15 @@ impl Takeover {
         }
     }
 
+    /// Stores what the histories hold, for the next run. `ignores_history`: forgets what they held.
+    pub(crate) async fn remember(
+        &self,
+        tx: &mut dyn Tx,
+        ignores_history: bool,
+    ) -> Result<(), Error> {
+        self.inherited.write(tx, ignores_history).await
+    }
+
     /// True when another tool has applied or begun any migration.
     pub(crate) fn has_history(&self) -> bool {
         !self.sources.is_empty()
@@ -201,7 +220,7 @@ impl Takeover {
     }
 
     /// True when another tool has applied something else under the number of this file.
-    fn differs(&self, place: usize) -> bool {
+    pub(super) fn differs(&self, place: usize) -> bool {
         self.different.contains(&place)
     }
 

@@ -5,11 +5,14 @@
 use super::files::IGNORE_HISTORY;
 use super::{Module, OWN_MODULE, Schema, Update, book};
 use crate::database::Tx;
+use crate::database::query::rows;
 use crate::error::Error;
-use crate::migrate::baseline::{Start, warn_of_tables};
+use crate::migrate::baseline::Start;
 use crate::migrate::order::Journal;
 use crate::migrate::takeover::{Advice, Files, Takeover};
+use crate::migrate::untracked::{self, Untracked};
 use crate::migrate::versions::Versions;
+use quire_client::params;
 
 /// Name of the module of `quire-events`, which no other tool has applied.
 const EVENTS_MODULE: &str = "events";
@@ -53,11 +56,16 @@ impl Schema {
             texts: updates.iter().map(Update::text).collect(),
             journal: &Journal::default(),
         };
-        let takeover = Takeover::read(tx, &files, "").await?;
+        let first_run = "SELECT CAST(min(updated_at) AS INTEGER) FROM quire_schema";
+        let first_run = tx.gate_sql(first_run).into_owned();
+        let since: Option<i64> = rows(tx, &first_run, params![]).await?.pop().flatten();
+        let takeover = Takeover::read(tx, &files, "", since.filter(|_| applied > 0)).await?;
         if !takeover.has_content() {
             return Ok(Baseline::Unused);
         }
-        if self.modules.iter().any(|module| module.ignores_history) {
+        let ignores_history = self.modules.iter().any(|module| module.ignores_history);
+        takeover.remember(tx, ignores_history).await?;
+        if ignores_history {
             return Ok(Baseline::AlsoLater(module.name()));
         }
 
@@ -71,13 +79,14 @@ impl Schema {
             baseline: &|place: usize| format!("--schema-baseline {}", place + 1),
             ignore_history: &format!("put an empty file named {IGNORE_HISTORY} beside the updates"),
         };
-        let start = Start { pending, is_first_run, baseline };
-        let mut warning = takeover.judge(&files, &start, &advice)?;
-        if initial == 0 && baseline.is_none() {
-            warning = Some(warn_of_tables(tx, "--schema-baseline").await?);
-        }
-        if let Some(warning) = warning {
+        let as_written = pending.iter().copied().filter(|at| updates[*at].is_as_written).collect();
+        let start = Start { pending, is_first_run, baseline, as_written };
+        if let Some(warning) = takeover.judge(&files, &start, &advice)? {
             tracing::warn!(module = module.name(), "{warning}");
+        }
+        if initial == 0 && baseline.is_none() {
+            let files: Vec<Untracked<'_>> = updates.iter().filter_map(untracked).collect();
+            untracked::check(tx, &files, "--schema-baseline").await?;
         }
         Ok(Baseline::AlsoLater(module.name()))
     }
@@ -96,4 +105,9 @@ impl Schema {
 /// Returns the position of the update that follows the first `count`.
 fn position(count: u64) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
+}
+
+fn untracked(update: &Update) -> Option<Untracked<'_>> {
+    let (name, is_as_written) = (update.name(), update.is_as_written);
+    Some(Untracked { name, sql: update.up_section()?, is_as_written })
 }

@@ -79,9 +79,20 @@ fn stray_files_at(dir: &Location) -> Result<Vec<String>, Error> {
     Ok(strays.map(|name| name.to_string_lossy().into_owned()).collect())
 }
 
+/// True for `0003_c.SQL`, `0003_c.sql.txt` and `0003_c/up.sql` after two updates. An ending such as
+/// `.sql.off` keeps a file out on purpose.
+fn is_further_update(dir: &Location, stray: &str, updates: u64) -> bool {
+    let is_sql = |name: &str| name.trim().to_lowercase().trim_end_matches(".txt").ends_with(".sql");
+    let inner = names(&dir.join(stray)).unwrap_or_default();
+    let number = stray.split(|c: char| !c.is_ascii_digit()).next().and_then(|it| it.parse().ok());
+    number == Some(updates + 1)
+        && (is_sql(stray) || inner.iter().any(|name| is_sql(&name.to_string_lossy())))
+}
+
 impl Module {
     /// Reads the SQL files of a directory as a module, like [`Module::files`]. Skips hidden files,
-    /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`].
+    /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`]. If one
+    /// is SQL with the next number, the gate fails.
     ///
     /// Four optional files stand for calls: `compatible` for [`Module::with_compatible`],
     /// `down-sections` for [`Module::with_down_section`], `run-as-written` for
@@ -106,15 +117,20 @@ impl Module {
             let text = path.read().map_err(|error| failed(path.path(), &error))?;
             files.push((file.to_owned(), text));
         }
-        for file in stray_files_at(dir)? {
-            tracing::warn!(
-                dir = ?dir.path(),
-                file,
-                "this file is not applied: an update is named NNNN_WORDS.sql"
-            );
-        }
 
         let mut module = Module::files(name, files)?;
+        for file in stray_files_at(dir)? {
+            if is_further_update(dir, &file, module.len()) {
+                module.misnamed.get_or_insert(file);
+            } else {
+                let dir = dir.path();
+                tracing::warn!(
+                    ?dir,
+                    file,
+                    "this file is not applied: an update is named NNNN_WORDS.sql"
+                );
+            }
+        }
         for (file, down) in overrides::read(dir)? {
             module.set_down_section(&file, down).within(overrides::FILE)?;
         }

@@ -221,9 +221,9 @@ impl Schema {
         self.patch = Some(PatchFile { disk, path: path.to_owned(), shown: shown.into() });
     }
 
-    /// Refuses an update or a flattened schema with a part that has no effect, such as the rest of
-    /// a file after an unclosed comment. By default such a part is only logged as a warning. A
-    /// patch file is always run strictly.
+    /// Also refuses a harmless part that has no effect, such as a PRAGMA that SQLite does not know,
+    /// and a DROP TABLE that would change child rows if there were any. A patch file is always run
+    /// strictly.
     pub fn strict(&mut self) {
         self.is_strict = true;
     }
@@ -291,6 +291,12 @@ impl Schema {
     }
 
     async fn apply(&self, tx: &mut dyn Tx, patch: Option<&patch::Patch>) -> Result<u64, Error> {
+        if let Some(file) = self.modules.iter().find_map(|module| module.misnamed.as_ref()) {
+            return Err(Error::other(format!(
+                "{file:?} would be skipped: an update is a file named NNNN_WORDS.sql, so rename it, \
+                 or move it out of the directory"
+            )));
+        }
         if let Some(patch) = patch {
             allow_long_change(tx).await?;
             patch.run(tx, self.hook.as_ref()).await?;

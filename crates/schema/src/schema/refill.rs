@@ -16,7 +16,10 @@ pub(super) struct Refill {
     pub(super) child: String,
     /// Number of the statement after which the rows must be back.
     pub(super) due: usize,
+    /// The objection if they are not.
+    pub(super) cause: String,
     copy: String,
+    duplicates_before: i64,
 }
 
 impl Refill {
@@ -26,6 +29,7 @@ impl Refill {
         child: &str,
         copy: String,
         due: usize,
+        cause: String,
     ) -> Result<Refill, DatabaseError> {
         let create = format!(
             "CREATE TEMP TABLE {} AS SELECT * FROM main.{}",
@@ -33,10 +37,11 @@ impl Refill {
             lexer::quoted(child)
         );
         tx.execute(&create, params![]).await?;
-        Ok(Refill { child: child.to_owned(), due, copy })
+        let duplicates_before = count_duplicates(tx, child).await?;
+        Ok(Refill { child: child.to_owned(), due, cause, copy, duplicates_before })
     }
 
-    /// Returns true if all rows are back, in the columns that the child still has.
+    /// Returns true if all rows are back once, in the columns that the child still has.
     pub(super) async fn finish(&self, tx: &mut dyn Tx) -> Result<bool, DatabaseError> {
         let shared = "SELECT name FROM pragma_table_info(?) \
                       WHERE name IN (SELECT name FROM pragma_table_info(?))";
@@ -55,7 +60,8 @@ impl Refill {
         let is_back: Vec<i64> = tx.query(&query, params![]).await?.to()?;
 
         tx.execute(&format!("DROP TABLE {copy}"), params![]).await?;
-        Ok(is_back == [1])
+        // A node of 0.17 keeps the rows if it knows the name of the parent's copy.
+        Ok(is_back == [1] && count_duplicates(tx, &self.child).await? <= self.duplicates_before)
     }
 }
 

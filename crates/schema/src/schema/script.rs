@@ -1,8 +1,8 @@
 //! Runs the statements of one update, patch file or flattened schema. An error names the file, the
 //! statement and the line.
 //!
-//! SQLite silently skips some parts of a text. Such a part is a *doubt*: an error for a strict
-//! schema, and otherwise a warning, because earlier releases have accepted the file.
+//! A part that would skip SQL, or run a down section, is an [objection](objections). A part that has
+//! no effect and harms nothing is a *doubt*: an error only for a strict schema.
 //!
 //! *Invariant*: no statement begins or ends a transaction. Each statement takes effect, fails, or
 //! is named in the log.
@@ -31,12 +31,12 @@ const SHOWN_MAX: usize = 80;
 /// PRAGMAs that change no data, and that a node accepts and ignores. In a transaction, plain SQLite
 /// ignores them, refuses them, or answers with a row.
 const HARMLESS: &str = "analysis_limit busy_timeout encoding journal_mode journal_size_limit \
-                        locking_mode mmap_size page_size secure_delete synchronous temp_store \
-                        threads wal_autocheckpoint wal_checkpoint";
+                        locking_mode mmap_size page_size synchronous temp_store threads \
+                        wal_autocheckpoint wal_checkpoint";
 
 /// Boolean PRAGMAs that outlast a transaction. All are off on a new connection.
 const LASTING: &str = "case_sensitive_like ignore_check_constraints legacy_alter_table query_only \
-                       recursive_triggers";
+                       recursive_triggers secure_delete";
 
 /// PRAGMAs that take an argument, and may answer with rows.
 const REPORTS: &str = "foreign_key_list index_info index_list index_xinfo optimize table_info \
@@ -74,6 +74,8 @@ pub(crate) struct Script<'a> {
     /// True when such a file runs in spite of objections.
     is_as_written: bool,
     refills: Vec<Refill>,
+    /// Number of the tables that `refills` has had.
+    copies: usize,
     spared: Vec<Spared>,
     keys: ForeignKeys,
     /// True when the file cannot switch foreign keys on, as in another tool's transaction.
@@ -100,6 +102,7 @@ impl<'a> Script<'a> {
             is_released: false,
             is_as_written: false,
             refills: Vec::new(),
+            copies: 0,
             spared: Vec::new(),
             keys: ForeignKeys::default(),
             keeps_keys_off: false,
@@ -124,13 +127,7 @@ impl<'a> Script<'a> {
     }
 
     async fn run_up(&mut self, sections: &Sections) -> Result<(), Error> {
-        if let Some(doubt) = &sections.doubt {
-            // Released updates must still create a database, so wording alone stops no node.
-            if doubt.stops_node || self.is_strict {
-                return Err(DatabaseError::refused(&doubt.text)).within(self.file);
-            }
-            tracing::warn!(file = self.file, cause = doubt.text, "the whole file runs");
-        }
+        sections.check(self.is_as_written).within(self.file)?;
         if sections.has_down {
             tracing::info!(file = self.file, "the down section of this file does not run");
         }
@@ -183,14 +180,15 @@ impl<'a> Script<'a> {
     async fn restore(&mut self) -> Result<(), DatabaseError> {
         self.keys.restore(self.tx).await?;
         for name in &self.lasting {
-            self.tx.execute(&format!("PRAGMA {name} = OFF"), params![]).await?;
+            // `secure_delete` answers with a row.
+            self.tx.query(&format!("PRAGMA {name} = OFF"), params![]).await?;
         }
         Ok(())
     }
 
-    fn doubt(&self, text: &str) -> Result<(), DatabaseError> {
+    fn doubt(&mut self, text: &str) -> Result<(), DatabaseError> {
         if self.is_strict {
-            return Err(DatabaseError::refused(text));
+            return self.object(text.to_owned());
         }
         tracing::warn!(file = self.file, cause = text, "a part of this file has no effect");
         Ok(())
@@ -199,14 +197,8 @@ impl<'a> Script<'a> {
     async fn run_text(&mut self, text: &str) -> Result<(), Error> {
         // Some editors begin a file with a byte order mark.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-        if let Err(skipped) = sql::check_script(text) {
-            self.doubt(&skipped).within(self.file)?;
-        }
-        if let Some((before, _)) = text.split_once('\0') {
-            let line = before.matches('\n').count() + 1;
-            let nul = format!("line {line} has a NUL character, where SQLite stops reading");
-            self.doubt(&nul).within(self.file)?;
-        }
+        self.check_skipped(text).within(self.file)?;
+        self.check_checkpoint(text).await.within(self.file)?;
         let keys = |piece: sql::Piece<'_>| {
             Pragma::parse_exact(piece.text).filter(|it| it.is("foreign_keys"))?.boolean()
         };
@@ -217,11 +209,8 @@ impl<'a> Script<'a> {
         {
             let unused = "PRAGMA foreign_keys = OFF ends with this file: put it into the file \
                           that needs it";
-            if self.is_migration {
-                let advice = format!("{unused}, or pass --no-foreign-keys");
-                return Err(DatabaseError::refused(advice)).within(self.file);
-            }
-            self.doubt(unused).within(self.file)?;
+            let cure = if self.is_migration { ", or pass --no-foreign-keys" } else { "" };
+            self.doubt(&format!("{unused}{cure}")).within(self.file)?;
         }
         self.check_text(text).within(self.file)?;
 
@@ -273,7 +262,7 @@ impl<'a> Script<'a> {
             let text = "the file already runs in a transaction: remove BEGIN, COMMIT and ROLLBACK";
             return Err(DatabaseError::refused(text));
         }
-        self.check_parameters(text)?;
+        let nulls = self.check_parameters(text)?;
         if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
@@ -287,22 +276,29 @@ impl<'a> Script<'a> {
         }
         if let Some(table) = rebuilds.drops(number).filter(|_| !self.keys.wants_off()) {
             self.check_drop(table, number, rebuilds).await?;
+            if self.is_as_written {
+                foreign_keys::allow_actions(self.tx).await?;
+            }
         }
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete | Verb::With)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
         {
-            return self.query(text, params![]).await.map(drop);
+            return self.query(text, nulls).await.map(drop);
         }
-        if self.is_migration && self.run_tools_statement(text).await? {
+        if self.is_migration && self.run_tools_statement(text, &nulls).await? {
             return Ok(());
         }
-        self.run_statement(text, params![]).await.map(drop)
+        self.run_statement(text, nulls).await.map(drop)
     }
 
     /// Handles a statement that other tools accept and an update must not have. Returns false for
     /// any other statement.
-    async fn run_tools_statement(&mut self, text: &str) -> Result<bool, DatabaseError> {
+    async fn run_tools_statement(
+        &mut self,
+        text: &str,
+        nulls: &[Value],
+    ) -> Result<bool, DatabaseError> {
         // VACUUM changes no row, and cannot run in a transaction.
         if sql::lexer::tokens(text).all(|token| is_listed(token, "VACUUM main ;"))
             && Verb::of(text) == Verb::Vacuum
@@ -331,7 +327,7 @@ impl<'a> Script<'a> {
             None => sql::is_read_only(text),
         };
         if only_reads {
-            self.query(text, params![]).await?;
+            self.query(text, nulls.to_vec()).await?;
         }
         Ok(only_reads)
     }
@@ -370,6 +366,9 @@ impl<'a> Script<'a> {
                 }
                 return self.doubt(cause).map(|()| 0);
             }
+        }
+        if pragma.is("secure_delete") {
+            return self.tx.query(text, params).await.map(|_| 0);
         }
         let changed = self.tx.execute(text, params).await?;
         // A node refuses an unknown PRAGMA, but plain SQLite ignores it.

@@ -20,7 +20,7 @@ type Function =
 pub struct Update {
     name: String,
     work: UpdateBody,
-    is_as_written: bool,
+    pub(super) is_as_written: bool,
     is_compatible: bool,
 }
 
@@ -108,9 +108,7 @@ impl Update {
     /// True when the update has SQL that we skip or refuse as a down section.
     #[doc(hidden)]
     pub fn has_down_section(&self) -> bool {
-        self.sections().is_some_and(|sections| {
-            sections.has_down || sections.doubt.as_ref().is_some_and(|doubt| doubt.stops_node)
-        })
+        self.sections().is_some_and(|sections| sections.has_down || sections.doubt.is_some())
     }
 
     pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {
@@ -140,12 +138,15 @@ pub struct Module {
     updates: Vec<Update>,
     pub(super) baseline: u64,
     pub(super) ignores_history: bool,
+    /// A file of its directory that is meant as a further update, but has no such name.
+    pub(super) misnamed: Option<String>,
 }
 
 impl Module {
     /// Creates a module without updates.
     pub fn new(name: &str) -> Module {
-        Module { name: name.to_owned(), updates: Vec::new(), baseline: 0, ignores_history: false }
+        let name = name.to_owned();
+        Module { name, updates: Vec::new(), baseline: 0, ignores_history: false, misnamed: None }
     }
 
     /// Creates a module of SQL files in any order: `NNNN_WORDS.sql`, numbered from 1 without a gap.

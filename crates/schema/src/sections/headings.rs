@@ -63,18 +63,13 @@ impl Heading<'_> {
         }
     }
 
-    /// True for the marker of an unknown tool: `+tool Down`, `@down`, `tool:down`.
+    /// True for the marker of an unknown tool: `+tool Down`, `@down`, `tool:down`, `tool:rollback`.
     fn has_form_of_marker(&self) -> bool {
-        let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']);
-        let has_sign = text.starts_with(['+', '@', '!']) || text.contains(":down");
-        has_sign && matches!(self.words.as_slice(), [word] | [_, word] if word == "down")
+        let ([word] | [_, word]) = self.words.as_slice() else { return false };
+        let text = self.text.trim_start_matches(['-', '/', '*', ' ', '\t']).to_ascii_lowercase();
+        let has_sign = text.starts_with(['+', '@', '!']) || text.contains(&format!(":{word}"));
+        has_sign && (word == "down" || is_listed(word, OTHER_DOWN))
     }
-}
-
-/// Comment that may begin a down section, although no rule says so.
-pub(super) struct Stray {
-    pub(super) start: usize,
-    pub(super) has_form_of_marker: bool,
 }
 
 /// The comments of a text that stand outside of its statements. Positions are in bytes.
@@ -158,8 +153,9 @@ impl<'a> Headings<'a> {
         Some(self.above_sql(|heading| !heading.is_leading && heading.is(STRAY_DOWN))?.start)
     }
 
-    /// Looks at a file that has neither a tool's marker nor a down section.
-    pub(super) fn stray(&self) -> Option<Stray> {
+    /// Returns a comment that may begin a down section, in a file that has neither a tool's marker
+    /// nor a down section.
+    pub(super) fn stray(&self) -> Option<usize> {
         let has_opening = self.opening().is_some();
         // Packages for Node allow more words, as in `-- Up migration adds orders`.
         let mentions_up = self.leading().any(|first| first.begins_with("up"));
@@ -182,7 +178,7 @@ impl<'a> Headings<'a> {
                     && is_undone()
                 || heading.begins_with("down") && (has_opening || mentions_up && is_undone())
         })?;
-        Some(Stray { start: heading.start, has_form_of_marker: heading.has_form_of_marker() })
+        (heading.has_form_of_marker() || undoing::is_possible(self.text)).then_some(heading.start)
     }
 }
 

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | goose, sql-migrate, micrate | `-- +goose Up`, `+migrate`, `+micrate` | `-- +goose Down` |
 //! | dbmate | `-- migrate:up` | `-- migrate:down` |
+//! | Drift | `-- drift:migrate` | `-- drift:rollback` |
 //! | tern | | `---- create above / drop below ----` |
 //! | MyBatis, dbdeploy | | `-- //@UNDO` |
 //!
@@ -53,8 +54,10 @@ impl Marker {
             return Marker::of_command(command).filter(|marker| !is_prose(marker));
         }
         match letters.as_str() {
-            "migrateup" | "gooseup" if text.contains(':') => Some(Marker::Up),
-            "migratedown" | "goosedown" if text.contains(':') => Some(Marker::Down),
+            "migrateup" | "gooseup" | "driftmigrate" if text.contains(':') => Some(Marker::Up),
+            "migratedown" | "goosedown" | "driftrollback" if text.contains(':') => {
+                Some(Marker::Down)
+            }
             "createabovedropbelow" => Some(Marker::Down),
             "undo" | "undosqlscript" if text.starts_with('@') => Some(Marker::Down),
             "statementbreakpoint" => Some(Marker::StatementEnd),
@@ -103,6 +106,15 @@ impl Marked {
         let lacks_down = self.first_up.is_some() && self.down.is_empty();
         let down = self.enclosed_down.filter(|start| lacks_down && !sql::is_blank(&text[*start..]));
         down.or(self.crowded_breakpoint)
+    }
+
+    /// Returns a statement above sql-migrate's first marker, unless it is only a setting.
+    pub(super) fn ignored(&self, text: &str) -> Option<usize> {
+        let up =
+            self.first_up.filter(|up| self.down.first().is_none_or(|down| down.start > *up))?;
+        let is_of_sql_migrate = text[up..].lines().next()?.contains("+migrate");
+        let mut above = sql::pieces(&text[..up]).filter(|_| is_of_sql_migrate);
+        Some(above.find(|piece| sql::Verb::of(piece.text) != sql::Verb::Pragma)?.start)
     }
 
     /// Returns an up heading in a marked down section, or an up marker in a plain one.

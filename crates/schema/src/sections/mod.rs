@@ -7,7 +7,7 @@
 //! |---|---|
 //! | `markers` | the comments of known tools, such as `-- +goose Down` |
 //! | `headings` | plain comments such as `-- Down`, and those that leave a doubt |
-//! | `undoing` | whether such a doubt stops a node |
+//! | `undoing` | whether the SQL after such a comment undoes the SQL before it |
 //! | `overrides` | the file `down-sections`, which settles a file without an edit |
 //!
 //! *Invariant*: a down section becomes blanks, so each statement keeps its line. No string of the
@@ -20,6 +20,7 @@ mod undoing;
 
 use std::ops::Range;
 
+use crate::error::{DatabaseError, Error};
 use headings::Headings;
 use quire_client::sql;
 
@@ -41,8 +42,8 @@ pub(crate) enum DownSection {
 pub(crate) struct Doubt {
     /// The cause, and the way to settle it.
     pub(crate) text: String,
-    /// False when a node runs the whole file with a warning, as released builds rely on.
-    pub(crate) stops_node: bool,
+    /// False if the cause is a line of the file `down-sections`, which can be corrected.
+    is_in_file: bool,
 }
 
 /// A file without its down section.
@@ -69,6 +70,14 @@ impl Sections {
         }
     }
 
+    /// Fails if there is a doubt. The user settles one by listing the file in `run-as-written`.
+    pub(crate) fn check(&self, is_as_written: bool) -> Result<(), Error> {
+        match self.doubt.as_ref().filter(|doubt| !(is_as_written && doubt.is_in_file)) {
+            Some(doubt) => Err(DatabaseError::refused(&doubt.text).into()),
+            None => Ok(()),
+        }
+    }
+
     fn by_line(text: &str, line: usize) -> Sections {
         let before = text.split_inclusive('\n').take(line.saturating_sub(1));
         let cut: usize = before.map(str::len).sum();
@@ -87,7 +96,7 @@ impl Sections {
             return sections;
         };
         let text = format!("its down section cannot begin in line {line}: {cause}");
-        Sections { doubt: Some(Doubt { text, stops_node: true }), ..sections }
+        Sections { doubt: Some(Doubt { text, is_in_file: false }), ..sections }
     }
 
     fn by_comments(name: &str, text: &str) -> Sections {
@@ -104,17 +113,15 @@ impl Sections {
             sections.doubt = start.filter(|_| marked.down.is_empty()).map(stray);
         } else if let Some(down) = headings.down() {
             if let Some(up) = headings.up_after(down) {
-                let stops_node = undoing::follows(text, down);
-                sections.doubt = Some(Doubt { stops_node, ..Doubt::of_second_up(text, up) });
+                sections.doubt = Some(Doubt::of_second_up(text, up));
             } else {
                 sections = Sections::until(text, down);
             }
-        } else if let Some(start) = marked.misspelled {
-            sections.doubt = Some(stray(start));
-        } else if let Some(found) = headings.stray() {
-            let mut doubt = stray(found.start);
-            doubt.stops_node |= found.has_form_of_marker;
-            sections.doubt = Some(doubt);
+        } else {
+            sections.doubt = marked.misspelled.or_else(|| headings.stray()).map(stray);
+        }
+        if let Some(start) = marked.ignored(text) {
+            sections.doubt = Some(Doubt::of_ignored_sql(name, text, start));
         }
         if let Some(start) = marked.hidden(text) {
             sections.doubt = Some(Doubt::of_hidden_marker(name, text, start));
@@ -137,7 +144,7 @@ impl Sections {
              in its place; if it migrates up, write `{name} none` into the file {} beside it",
             overrides::FILE
         );
-        let doubt = Some(Doubt { text: cause, stops_node: true });
+        let doubt = Some(Doubt { text: cause, is_in_file: true });
         Sections { doubt, ..Sections::without(text, &[]) }
     }
 
@@ -161,7 +168,7 @@ impl Doubt {
              {} beside it",
             overrides::FILE
         );
-        Doubt { text, stops_node: undoing::follows(file, start) }
+        Doubt { text, is_in_file: true }
     }
 
     fn of_second_up(file: &str, start: usize) -> Doubt {
@@ -170,7 +177,16 @@ impl Doubt {
              section with the line `-- migrate:up` or `-- migrate:down`",
             line_at(file, start)
         );
-        Doubt { text, stops_node: true }
+        Doubt { text, is_in_file: true }
+    }
+
+    fn of_ignored_sql(name: &str, file: &str, start: usize) -> Doubt {
+        let text = format!(
+            "sql-migrate ignores the SQL in line {}, above its marker: remove it or move it below; {}",
+            line_at(file, start),
+            crate::as_written::advice(name)
+        );
+        Doubt { text, is_in_file: true }
     }
 
     fn of_hidden_marker(name: &str, file: &str, start: usize) -> Doubt {
@@ -181,7 +197,7 @@ impl Doubt {
             line_at(file, start),
             overrides::FILE
         );
-        Doubt { text, stops_node: true }
+        Doubt { text, is_in_file: true }
     }
 }
 

@@ -33,6 +33,7 @@ fn the_marker_of_each_tool_skips_its_section() {
         "$;\n---- create above / drop below ----\n!;",
         "-- // create t\n$;\n-- //@UNDO\n!;",
         "-- @DO sql script --\n$;\n-- @UNDO sql script --\n!;",
+        "-- drift:migrate\n$;\n-- drift:rollback\n!;",
         "-- Up\n$;\n-- Down\n!;",
         "-- Up Migration\n$;\n/*\n * Down Migration\n */\n!;",
         "-- Up\n$;\n-- Down\n!;\n-- Clean up\n!;",
@@ -72,6 +73,7 @@ fn an_ordinary_comment_skips_nothing() {
         "$;\n-- Earlier versions, kept for rollback\n$;",
         "-- Revert\n$;\n-- Manual rollback\n$;",
         "$;\n-- Downgrade\n$;",
+        "-- round up\n$;\n-- round down\n$;",
         "-- Set up\n$;\n-- Tear down\n$;",
         "-- Up votes\n$;\n-- Down votes\n$;",
         "-- Upload\n$;\n-- Download\n$;",
@@ -89,30 +91,31 @@ fn an_ordinary_comment_skips_nothing() {
     }
 }
 
-/// A few comments may begin a down section. Wording alone stops no node.
+/// A few comments may begin a down section.
 #[test]
 fn a_stray_heading_is_in_doubt() {
-    for (text, stops_node) in [
-        ("-- +dbx Up\n$;\n-- +dbx Down\nDELETE FROM other;", true),
-        ("\n$;\n-- Downgrade\n!;", true),
-        ("-- Up\n$;\n-- Roll back SQL\n!;", true),
-        ("-- Forward migration\n$;\n-- Reverse migration\n!;", true),
-        ("-- schema up\n$;\n-- schema down\n!;", true),
-        ("-- forward\n$;\n-- backward\n!;", true),
-        ("-- +goose Up\n$;\n-- +goose Dwon\n!;", true),
-        ("-- +goose Up\n$;\n-- Down\n!;", true),
-        ("-- Up\n\n$; -- Down\n!;", true),
-        ("-- Up\n$;\n-- Down drops t\n!;", true),
-        ("-- Up migration adds t\n$;\n-- Down migration drops t\n!;", true),
-        ("-- Up migration for t\n$;\n-- Down migration for t\n!;", true),
-        ("\n$;\n-- Rollback\nDELETE FROM t;", true),
-        ("\n$;\n-- Rollback\nDELETE FROM other;", false),
-        ("-- round up\n$;\n-- round down\nUPDATE t SET n = 1;", false),
+    for text in [
+        "-- +dbx Up\n$;\n-- +dbx Down\nDELETE FROM other;",
+        "\n$;\n-- Downgrade\n!;",
+        "-- Up\n$;\n-- Roll back SQL\n!;",
+        "-- Forward migration\n$;\n-- Reverse migration\n!;",
+        "-- schema up\n$;\n-- schema down\n!;",
+        "-- forward\n$;\n-- backward\n!;",
+        "-- +goose Up\n$;\n-- +goose Dwon\n!;",
+        "-- +goose Up\n$;\n-- Down\n!;",
+        "-- Up\n\n$; -- Down\n!;",
+        "-- Up\n$;\n-- Down drops t\n!;",
+        "-- Up migration adds t\n$;\n-- Down migration drops t\n!;",
+        "-- Up migration for t\n$;\n-- Down migration for t\n!;",
+        "\n$;\n-- Rollback\nDELETE FROM t;",
+        "\n$;\n-- Rollback\nDELETE FROM other;",
+        "\nINSERT INTO t VALUES (1);\n-- Downgrade\n!;",
+        "-- dbx:migrate\n$;\n-- dbx:rollback\n!;",
+        "-- round up\n$;\n-- round down\nUPDATE t SET n = 1;",
     ] {
         let sections = read(text);
         let doubt = sections.doubt.expect(text);
         assert!(doubt.text.starts_with("line 3 may begin a down section"), "{text}");
-        assert_eq!(doubt.stops_node, stops_node, "{text}");
         assert!(!sections.has_down, "{text}");
     }
 }
@@ -140,10 +143,7 @@ fn a_down_section_hides_no_up_section() {
         "-- migrate:up\n$;\n-- migrate:down\n\n!;-- migrate:up\n$;",
     ] {
         let doubt = read(text).doubt.expect(text);
-        assert!(
-            doubt.text.starts_with("line 5 begins an up section") && doubt.stops_node,
-            "{text}"
-        );
+        assert!(doubt.text.starts_with("line 5 begins an up section"), "{text}");
         let doubt = Sections::of("1.sql", text, DownSection::FromLine(3)).doubt.expect(text);
         assert!(doubt.text.contains("another section in line 5"), "{text}");
     }

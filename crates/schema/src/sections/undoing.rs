@@ -7,11 +7,23 @@ use std::collections::BTreeSet;
 use crate::statement::{self, Use, is_listed};
 use quire_client::sql::{self, Verb, lexer};
 
-/// True when a statement after `start` drops what the file has created, or deletes from a table
-/// that the file has created or filled.
+/// False for a file that only adds, so that no part of it can undo another.
+pub(super) fn is_possible(text: &str) -> bool {
+    sql::pieces(text).any(|piece| match Verb::of(piece.text) {
+        Verb::Create | Verb::Select => false,
+        Verb::Insert | Verb::Alter => {
+            sql::words(piece.text).any(|word| is_listed(word, "REPLACE UPDATE DROP RENAME"))
+        }
+        _ => true,
+    })
+}
+
+/// True when a statement after `start` drops what the file has created, or drops or empties a table
+/// that the file has filled.
 pub(super) fn follows(text: &str, start: usize) -> bool {
     let mut created = BTreeSet::new();
     let mut filled = BTreeSet::new();
+    let mut helpers = BTreeSet::new();
     for piece in sql::pieces(text) {
         let is_after = piece.start > start;
         let is_delete = Verb::of(piece.text) == Verb::Delete;
@@ -21,11 +33,15 @@ pub(super) fn follows(text: &str, start: usize) -> bool {
                 // A table that the file reads is a helper, which an up section drops too.
                 Use::Read => {
                     created.remove(&table);
+                    helpers.insert(table);
                 }
                 Use::Create | Use::Insert => {
                     filled.insert(table);
                 }
                 Use::Change if is_after && is_delete && filled.contains(&table) => return true,
+                Use::Drop if is_after && filled.contains(&table) && !helpers.contains(&table) => {
+                    return true;
+                }
                 _ => {}
             }
         }

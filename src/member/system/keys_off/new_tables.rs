@@ -6,10 +6,9 @@
 //!
 //! *Invariant*: a user has at most [`NEW_TABLES_MAX`] rows for each database.
 
-use xxhash_rust::xxh3::xxh3_64;
-
 use super::{DOUBT_MAX, KeysOff};
 use crate::member::{Failure, system};
+use crate::sqlite::connection::foreign_keys::NameHash;
 use crate::sqlite::{BatchStatement, Value};
 
 /// A rebuild's copy is among the newest tables, so the older ones are forgotten.
@@ -35,16 +34,6 @@ const ADD: &str = "REPLACE INTO foreign_keys_new_tables \
 const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
     SELECT rowid FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 \
     ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
-
-/// The hash of a table's name, which itself can have any length.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct NameHash(i64);
-
-impl NameHash {
-    pub(crate) fn of(name: &[u8]) -> NameHash {
-        NameHash(xxh3_64(&name.to_ascii_lowercase()).cast_signed())
-    }
-}
 
 impl KeysOff<'_> {
     /// True if a table that was created since a lone OFF still has its first name.

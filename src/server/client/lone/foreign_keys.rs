@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use crate::member::Failure;
 use crate::member::database::Database;
-use crate::member::keys_off::{Doubt, KeysOff, NEW_TABLES_MAX, NameHash};
+use crate::member::keys_off::{Doubt, KeysOff, NEW_TABLES_MAX};
 use crate::server::client::Client;
-use crate::sqlite::connection::foreign_keys::{Actions, dropped_table};
+use crate::sqlite::connection::foreign_keys::{Actions, NameHash, dropped_table};
 use crate::sqlite::pragma;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
@@ -165,12 +165,15 @@ impl ClientKeys {
             KeysOff { member: client.member(), database, user: rules.user_of(&client.caller) };
         let doubt = stored.doubt().await?;
         if concerned_by == Doubt::Drops {
-            // A lone ON has ended the OFF if it came before the new table was committed.
-            if doubt >= Some(Doubt::Rebuild)
+            if doubt == Some(Doubt::Writes) {
+                return Ok(Actions::Skipped);
+            }
+            // A lone ON may be that of another program, so a rebuild that has begun goes on.
+            if doubt == Some(Doubt::Rebuild)
                 || self.is_rebuilding
                 || Box::pin(stored.has_new_table()).await?
             {
-                return Ok(Actions::Skipped);
+                return Ok(Actions::SkippedForCopy(Box::pin(stored.new_names()).await?.into()));
             }
             // This OFF may have ended with its transaction, and is not stored yet.
             if self.said == Said::UsedOff {

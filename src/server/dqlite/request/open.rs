@@ -44,7 +44,7 @@ impl DqliteConnection {
         let (client, record) = (self.client.clone(), self.record.clone());
         let creates = self.options.creates && role_max.is_none_or(|it| it >= Permission::Schema);
         let options = SessionOptions { role_max, creates, ..self.options };
-        let session = match ClientSession::open(client, record, &name, options).await {
+        let mut session = match ClientSession::open(client, record, &name, options).await {
             // The database may have been created despite the error. That is harmless: the client
             // then opens the existing database on the next leader.
             Err(ClientError::Failed(Failure::NotLeader | Failure::LeadershipLost)) if leads => {
@@ -55,6 +55,10 @@ impl DqliteConnection {
             }
             opened => opened?,
         };
+        if self.is_hosted() && self.version == 0 {
+            // A host was written for dqlite, where foreign keys are on.
+            session.choose_foreign_keys();
+        }
         let statements = Statements::new(self.record.account());
         let deletion = Deletion::default();
         self.open = Some(Box::new(Open { session, statements, deletion, _permit: permit }));

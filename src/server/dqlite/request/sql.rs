@@ -81,7 +81,7 @@ impl DqliteConnection {
         cancel: &Cancel,
     ) -> Result<Response, Refusal> {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
-        let has_sent_hello = self.version > 0;
+        let (has_sent_hello, is_python) = (self.version > 0, self.is_python_transaction);
         let session = &mut self.opened()?.session;
         let ran = match session.execute(sql, || values(params), once, cancel).await {
             // After such codes as "disk full", dqlite's Python client forgets its transaction, and
@@ -89,6 +89,10 @@ impl DqliteConnection {
             Err(Failed(failure))
                 if !has_sent_hello && sql::control(sql) == Some(Control::Commit) =>
             {
+                if is_python {
+                    // That client expects its transaction to be open still, as it is in SQLite.
+                    session.hold_failed_commit();
+                }
                 Err(Failed(session.as_ended_transaction(failure)))
             }
             ran => ran,

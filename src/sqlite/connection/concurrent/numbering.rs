@@ -30,9 +30,9 @@ impl Connection {
         self.numbering.reporter = Some(reporter.clone());
 
         // SQLite has only one commit hook, so this one takes over the veto.
-        let veto = self.commit_veto.clone();
+        let is_vetoed = self.commit_veto.hook();
         self.raw.commit_hook(Some(move || {
-            let refuses = veto.is_raised();
+            let refuses = is_vetoed();
             if !refuses {
                 reporter.note_commit();
             }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use cluster_tests::{Options, copy_dir, program};
-use parking_lot::Mutex;
 use quire_client::testing::TestNode;
 use quire_client::{Database, DriverError, Executor, MemoryStore, Server};
 use quire_events::db::{self, PoolOptions};
@@ -40,46 +39,79 @@ async fn a_url_logs_in_with_tls_and_a_token() -> Result<()> {
     Ok(quire_events::schema::create_schema(&*db::connect(&url, PoolOptions::default())?).await?)
 }
 
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl std::io::Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().write(bytes)
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
 #[tokio::test]
-async fn a_missing_parameter_is_warned_of_once_or_refused() -> Result<()> {
-    const UPDATE: &str = "UPDATE forgetful SET x = ?2, y = 'hush' WHERE rowid = ?1";
-    let log = Log::default();
-    let writer = log.clone();
-    let _logging = tracing::subscriber::set_default(
-        tracing_subscriber::fmt().with_writer(move || writer.clone()).finish(),
-    );
+async fn a_missing_parameter_is_refused() -> Result<()> {
+    const UPDATE: &str = "UPDATE forgetful SET x = ?2 WHERE rowid = ?1";
     let node = TestNode::start_program(program()?)?;
-    let strict = Database::connect(&format!("{}?strict=true", node.url("shop")))?;
-    strict
-        .execute("CREATE TABLE forgetful(x, y); INSERT INTO forgetful VALUES(?, '?')", (5,))
+    let shop = node.database("shop")?;
+    shop.execute("CREATE TABLE forgetful(x, y); INSERT INTO forgetful VALUES(?, '?')", (5,))
         .await?;
 
-    let expected = "the SQL has 2 parameters, but the call gives 1";
-    assert_eq!(strict.execute(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
-    assert_eq!(strict.begin().await?.query(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
-    assert_eq!(strict.query_as::<i64>("SELECT x FROM forgetful", ()).await?, [5]);
-
-    let lenient = node.database("shop")?;
-    for _ in 0..2 {
-        lenient.execute(UPDATE, (1,)).await?;
-    }
-    let logged = String::from_utf8(log.0.lock().clone())?;
-    assert!(logged.matches(expected).count() == 1 && !logged.contains("hush"), "{logged}");
-    let surplus = lenient.execute(UPDATE, (1, 2, 3)).await.unwrap_err().to_string();
+    let expected = "the SQL has 2 parameters, but the call gives 1: pass None for NULL";
+    assert_eq!(shop.execute(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
+    assert_eq!(shop.begin().await?.query(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
+    let surplus = shop.execute(UPDATE, (1, 2, 3)).await.unwrap_err().to_string();
     assert_eq!(surplus, "bind parameters: the SQL has 2 parameters, but the call gives 3");
+    assert_eq!(shop.query_as::<i64>("SELECT x FROM forgetful", ()).await?, [5]);
+    assert_eq!(shop.execute(UPDATE, (1, None::<i64>)).await?.rows_affected, 1);
+    Ok(())
+}
+
+/// SQLite keeps the transaction open, so the ROLLBACK would undo the INSERT.
+#[tokio::test]
+async fn nothing_commits_by_itself_after_a_failed_commit() -> Result<()> {
+    let node = TestNode::start_program(program()?)?;
+    let mut session = node.database("shop")?.session();
+    let tables = "CREATE TABLE p(id PRIMARY KEY); CREATE TABLE c(p REFERENCES p DEFERRABLE INITIALLY DEFERRED)";
+    session.execute(tables, ()).await?;
+    for end in ["ROLLBACK", "BEGIN; COMMIT"] {
+        session.execute("BEGIN; INSERT INTO c VALUES(1)", ()).await?;
+        assert!(session.execute("COMMIT", ()).await.is_err_and(|error| error.is_constraint()));
+        for sql in ["INSERT INTO p VALUES(1)", "COMMIT", "INSERT INTO p VALUES(1)"] {
+            assert!(session.execute(sql, ()).await.is_err(), "{sql}");
+        }
+        session.execute(end, ()).await?;
+        assert_eq!(session.query_as::<i64>("SELECT count(*) FROM p", ()).await?, [0]);
+    }
+    Ok(())
+}
+
+/// The option of the URL is a choice. An ON after an OFF is none, on any connection of the pool.
+#[tokio::test]
+async fn a_drop_deletes_child_rows_only_with_chosen_foreign_keys() -> Result<()> {
+    let node = TestNode::start_program(program()?)?;
+    let shop = node.database("shop")?;
+    shop.execute_batch(
+        "CREATE TABLE p(id PRIMARY KEY); CREATE TABLE c(p REFERENCES p ON DELETE CASCADE);
+         INSERT INTO p VALUES(1); INSERT INTO c VALUES(1)",
+    )
+    .await?;
+    for value in ["OFF", "ON"] {
+        shop.execute_batch(&format!("PRAGMA foreign_keys = {value}")).await?;
+    }
+    assert!(shop.execute_batch("DROP TABLE p").await.is_err_and(|error| error.is_constraint()));
+
+    let chosen = Database::connect(&format!("{}?foreign_keys=true&strict=true", node.url("shop")))?;
+    chosen.execute_batch("DROP TABLE p").await?;
+    assert_eq!(shop.query_as::<i64>("SELECT count(*) FROM c", ()).await?, [0]);
+    Ok(())
+}
+
+/// The setting holds on each connection of the pool, and a dump lacks what was deleted.
+#[tokio::test]
+async fn secure_delete_leaves_no_trace_in_a_dump() -> Result<()> {
+    let (node, dir) = (TestNode::start_program(program()?)?, tempfile::tempdir()?);
+    for (value, has_trace) in [("OFF", true), ("ON", false), ("FAST", false)] {
+        let shop = node.database(value)?;
+        shop.execute_batch("CREATE TABLE t(a); INSERT INTO t VALUES('a secret text'), (2)").await?;
+        shop.execute_batch(&format!("PRAGMA secure_delete = {value}")).await?;
+        shop.execute_batch("DELETE FROM t WHERE rowid = 1").await?;
+
+        let file = dir.path().join(value);
+        quire(&format!("dump {value} {} --server {}", file.display(), address_of(&node)))?;
+        let dump = String::from_utf8_lossy(&std::fs::read(file)?).into_owned();
+        assert_eq!(dump.contains("secret text"), has_trace, "{value}");
+    }
     Ok(())
 }
 

@@ -81,6 +81,25 @@ fn kind<T>(result: QueryResult<T>) -> Option<Kind> {
     }
 }
 
+/// Connections from one handle begin with its settings, and then share nothing.
+#[tokio::test]
+async fn each_connection_has_its_own_settings_and_rowids() -> Result<()> {
+    let (node, _) = shop().await?;
+    let handle = Database::connect(&format!("{}?foreign_keys=false", node.url("shop")))?;
+    let (mut one, mut other) = (QuireConnection::new(handle.clone())?, QuireConnection::new(handle)?);
+    let ask = |shop: &mut QuireConnection, sql: &str| {
+        diesel::select(diesel::dsl::sql::<diesel::sql_types::BigInt>(sql)).get_result::<i64>(shop)
+    };
+    diesel::sql_query("PRAGMA foreign_keys = ON").execute(&mut one)?;
+    add(&mut one, "tea")?;
+    add(&mut other, "salt")?;
+    for (shop, expected) in [(&mut one, (1, 1)), (&mut other, (2, 0))] {
+        let keys = ask(shop, "(SELECT * FROM pragma_foreign_keys)")?;
+        assert_eq!((ask(shop, "last_insert_rowid()")?, keys), expected);
+    }
+    Ok(())
+}
+
 /// This also shows that a call from async code only blocks.
 #[tokio::test]
 async fn the_usual_queries_work() -> Result<()> {
@@ -104,7 +123,7 @@ async fn the_usual_queries_work() -> Result<()> {
     let added_at = tea.added_at.and_utc();
     let with_zone = item::table
         .select(item::added_at)
-        .filter(diesel::dsl::sql::<Bool>("added_at = ").bind::<Timestamptz, _>(added_at));
+        .filter(diesel::dsl::sql::<Bool>("added_at || '+00:00' = ").bind::<Timestamptz, _>(added_at));
     assert_eq!(with_zone.first::<DateTime<Utc>>(shop)?, added_at);
 
     let rows = [new("tea", Some(1)), new("salt", None), new("rice", Some(2)), new("oil", Some(3))];

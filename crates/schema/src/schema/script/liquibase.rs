@@ -7,13 +7,14 @@ use crate::error::DatabaseError;
 use quire_client::params;
 use quire_client::sql::lexer;
 
-enum Condition<'a> {
+enum Condition {
+    /// It fails, or we cannot evaluate it.
     Fails,
-    /// It depends on how Liquibase is called, or we cannot evaluate it.
-    Unknown,
+    /// The changeset runs unless the caller of Liquibase selects others.
+    Context,
     Query {
-        query: &'a str,
-        expected: &'a str,
+        query: String,
+        expected: String,
     },
 }
 
@@ -37,8 +38,11 @@ impl Script<'_> {
                     let query = format!("SELECT CAST(({query}\n) AS TEXT) IS ?");
                     self.number(&query, params![expected]).await? == 1
                 }
-                Some(_) => {
-                    self.warn("each changeset runs once, whatever its conditions say".to_owned());
+                Some(Condition::Query { .. }) => true,
+                Some(Condition::Context) => {
+                    self.warn(
+                        "each changeset runs, whatever its context and labels are".to_owned(),
+                    );
                     true
                 }
             };
@@ -54,14 +58,16 @@ impl Script<'_> {
 }
 
 /// Returns `None` for a comment that lets the SQL run once on SQLite.
-fn condition(comment: &str) -> Option<Condition<'_>> {
+fn condition(comment: &str) -> Option<Condition> {
     let lower = comment.trim_start_matches('-').to_ascii_lowercase();
     let lower = lower.replace('"', "").replace(", ", ",").replace(": ", ":");
     let mut words = lower.split_whitespace();
     match words.next()? {
         "changeset" => {}
         "precondition-sql-check" => return sql_check(comment).or(Some(Condition::Fails)),
-        first if first.starts_with("precondition-") => return Some(Condition::Unknown),
+        "precondition-table-exists" => return Some(exists("table", words)),
+        "precondition-view-exists" => return Some(exists("view", words)),
+        first if first.starts_with("precondition-") => return Some(Condition::Fails),
         first => return first.starts_with("ignorelines:").then_some(Condition::Fails),
     }
 
@@ -69,10 +75,8 @@ fn condition(comment: &str) -> Option<Condition<'_>> {
     for attribute in words.skip(1).filter_map(|word| word.split_once(':')) {
         match attribute {
             ("dbms", list) if !includes_sqlite(list) => return Some(Condition::Fails),
-            ("ignore", "true") => return Some(Condition::Fails),
-            ("context" | "contextfilter" | "labels", _) | ("runalways", "true") => {
-                found = Some(Condition::Unknown);
-            }
+            ("ignore" | "runalways", "true") => return Some(Condition::Fails),
+            ("context" | "contextfilter" | "labels", _) => found = Some(Condition::Context),
             _ => {}
         }
     }
@@ -80,10 +84,22 @@ fn condition(comment: &str) -> Option<Condition<'_>> {
 }
 
 /// Reads `--precondition-sql-check expectedResult:0 SELECT ...`.
-fn sql_check(comment: &str) -> Option<Condition<'_>> {
+fn sql_check(comment: &str) -> Option<Condition> {
     let (expected, query) = comment.split_once(':')?.1.trim_start().split_once(' ')?;
     let expected = expected.trim_matches(['\'', '"']);
-    Some(Condition::Query { query: query.trim_end_matches(';'), expected })
+    let query = query.trim_end_matches(';').to_owned();
+    Some(Condition::Query { query, expected: expected.to_owned() })
+}
+
+/// Reads the attributes of `--precondition-table-exists table:NAME`, or of the same for a view.
+fn exists<'a>(kind: &str, mut attributes: impl Iterator<Item = &'a str>) -> Condition {
+    let name = attributes.find_map(|it| it.strip_prefix(kind)?.split_once(':'));
+    let Some((_, name)) = name else { return Condition::Fails };
+    let query = format!(
+        "SELECT count(*) FROM sqlite_master WHERE type = '{kind}' AND lower(name) = '{}'",
+        name.replace('\'', "''")
+    );
+    Condition::Query { query, expected: "1".to_owned() }
 }
 
 /// Evaluates a list such as `h2,sqlite` or `!oracle`.

@@ -7,13 +7,15 @@
 
 use super::{Script, liquibase};
 use crate::as_written;
-use crate::error::DatabaseError;
+use crate::error::{DatabaseError, Error};
 use crate::foreign_keys;
 use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
 use crate::schema::refill::{self, Refill, Spared};
 use crate::statement::{self, Use, is_listed};
+use crate::tables;
 use quire_base::sql::counters::Counter;
+use quire_client::Value;
 use quire_client::sql::{self, Control, Verb, lexer};
 
 /// The cure for a rebuild that would lose rows.
@@ -57,10 +59,8 @@ impl Script<'_> {
 
         let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
         if liquibase::is_changelog(text) && lexer::tokens(text).any(|token| token.contains("${")) {
-            self.warn("Liquibase's properties such as ${name} stay text".to_owned());
-        }
-        if comments().any(|comment| comment.contains("atlas:checkpoint")) {
-            self.warn("this checkpoint of Atlas repeats any files before it".to_owned());
+            let cure = if self.is_migration { "pass --placeholder" } else { "write its value" };
+            self.object(format!("a property of Liquibase, ${{name}}, would stay text: {cure}"))?;
         }
         if comments().any(|comment| comment.contains("atlas:txtar")) {
             self.object(
@@ -99,23 +99,60 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Objects to a parameter, which SQLite would take as NULL.
-    pub(super) fn check_parameters(&mut self, statement: &str) -> Result<(), DatabaseError> {
+    /// Objects to SQL that SQLite would skip without an error.
+    pub(super) fn check_skipped(&mut self, text: &str) -> Result<(), DatabaseError> {
+        if let Err(cause) = sql::check_script(text) {
+            let is_unclosed = |token: &&str| token.starts_with("/*") && !sql::is_complete(token);
+            if lexer::with_comments(text).find(is_unclosed).is_none_or(may_be_sql) {
+                self.object(cause)?;
+            }
+        }
+        if let Some((before, after)) = text.split_once('\0') {
+            let line = before.matches('\n').count() + 1;
+            let cause = format!("line {line} has a NUL character, where SQLite stops reading");
+            if sql::is_blank(&after.replace('\0', " ")) {
+                self.doubt(&cause)?;
+            } else {
+                self.object(cause)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Objects to a checkpoint of Atlas, unless it begins a database. Atlas runs it only then.
+    pub(super) async fn check_checkpoint(&mut self, text: &str) -> Result<(), Error> {
+        let is_marker = |token: &str| token.starts_with("--") && token.contains("atlas:checkpoint");
+        if lexer::with_comments(text).any(is_marker)
+            && tables::of_application(self.tx).await?.iter().any(|it| it != "quire_migrations")
+        {
+            let cause = "this checkpoint of Atlas would repeat the files before it: leave out \
+                         either the checkpoint or those files";
+            self.object(cause.to_owned())?;
+        }
+        Ok(())
+    }
+
+    /// Objects to a parameter, which SQLite would take as NULL. Returns those values.
+    pub(super) fn check_parameters(
+        &mut self,
+        statement: &str,
+    ) -> Result<Vec<Value>, DatabaseError> {
         // The arguments of a module are only text.
         if sql::words(statement).take(2).filter(|it| is_listed(it, "CREATE VIRTUAL")).count() == 2 {
-            return Ok(());
+            return Ok(Vec::new());
         }
 
         let listed = sql::parameter_list(statement).first().map(|(name, _)| *name);
         let Some(name) = listed.or_else(|| lexer::tokens(statement).find(|token| *token == "#"))
         else {
-            return Ok(());
+            return Ok(Vec::new());
         };
         let cure = if self.is_migration { ", or ${NAME} for --placeholder" } else { "" };
         self.object(format!(
             "the parameter {} would be NULL: write its value{cure}",
             name.escape_debug()
-        ))
+        ))?;
+        Ok(vec![Value::Null; sql::parameters(statement).min(sql::PARAMETERS_MAX)])
     }
 
     /// Looks at each table that the statement `number` changes by dropping `table` with foreign
@@ -155,15 +192,29 @@ impl Script<'_> {
                 "this DROP TABLE deletes or changes the rows of {child} that refer to {table}, \
                  directly or through another table: {cure}"
             );
-            if self.is_migration && !has_rows {
-                // An old file must be able to create a new database, where it has nothing to lose.
-                self.warn(format!("{cause} (here {child} was empty)"));
-            } else if self.is_strict || is_rebuild && has_rows {
+            if has_rows && !is_rebuild && !self.is_as_written {
+                // None of its rows may refer to the table.
+                self.expect_rows(&child, number, cause).await?;
+            } else if has_rows || self.is_strict && !self.is_migration {
                 self.object(cause)?;
             } else {
-                self.warn(cause);
+                // An old file must be able to create a new database, where it has nothing to lose.
+                self.warn(format!("{cause} (here {child} was empty)"));
             }
         }
+        Ok(())
+    }
+
+    /// Objects with `cause` unless `table` has its present rows after the statement `due`.
+    async fn expect_rows(
+        &mut self,
+        table: &str,
+        due: usize,
+        cause: String,
+    ) -> Result<(), DatabaseError> {
+        self.copies += 1;
+        let copy = format!("quire_before_{}", self.copies);
+        self.refills.push(Refill::begin(self.tx, table, copy, due, cause).await?);
         Ok(())
     }
 
@@ -215,8 +266,11 @@ impl Script<'_> {
         }
         for table in tables {
             let due = rebuilds.last_insert(due, &table).unwrap_or(due);
-            let copy = format!("quire_before_{number}_{}", self.refills.len());
-            self.refills.push(Refill::begin(self.tx, &table, copy, due).await?);
+            let cause = format!(
+                "a DROP TABLE has deleted or changed rows of {table}, and this statement does not \
+                 put them back as they were: {KEEP_ROWS}"
+            );
+            self.expect_rows(&table, due, cause).await?;
         }
         Ok(())
     }
@@ -227,11 +281,7 @@ impl Script<'_> {
         let due: Vec<Refill> = self.refills.extract_if(.., |it| it.due == number).collect();
         for refill in due {
             if !refill.finish(self.tx).await? {
-                self.object(format!(
-                    "a DROP TABLE has deleted or changed rows of {}, and this statement does not \
-                     put them back as they were: {KEEP_ROWS}",
-                    refill.child
-                ))?;
+                self.object(refill.cause)?;
             }
         }
 
@@ -247,6 +297,21 @@ impl Script<'_> {
         }
         Ok(())
     }
+}
+
+/// True if a comment has words with which a statement that writes begins.
+fn may_be_sql(comment: &str) -> bool {
+    let words: Vec<&str> = comment.split(tables::ends_name).filter(|it| !it.is_empty()).collect();
+    let has = |firsts: &str, seconds: &str, distance: usize| {
+        words.iter().enumerate().filter(|(_, word)| is_listed(word, firsts)).any(|(at, _)| {
+            words[at + 1..].iter().take(distance).any(|word| is_listed(word, seconds))
+        })
+    };
+    has("CREATE ALTER DROP", "TABLE INDEX VIEW TRIGGER", 2)
+        || has("INSERT REPLACE", "INTO", 3)
+        || has("DELETE", "FROM", 1)
+        || has("UPDATE", "SET", 6)
+        || has("PRAGMA", "user_version application_id", 2)
 }
 
 /// Returns the line of the first ROLLBACK TO that names no open savepoint of `text`.

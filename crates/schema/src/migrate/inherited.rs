@@ -1,0 +1,102 @@
+//! The table `quire_inherited`, described in docs/format.md: the versions that the history of another
+//! tool held when Quire first saw it.
+//!
+//! A project that has merged its old files uses their numbers again. So a number in such a history
+//! stands for a pending file only if the history has gained it since.
+//!
+//! *Invariant*: the row of a history is written once, unless the user says to ignore the histories.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::number::Number;
+use super::other_tools::{History, Outcome, Row};
+use super::takeover::Files;
+use crate::database::Tx;
+use crate::database::query::{has_table, rows};
+use crate::error::{Context, Error};
+use quire_client::params;
+
+const FORMAT: u64 = 1;
+
+const TABLE: &str = "CREATE TABLE IF NOT EXISTS quire_inherited(\
+    history TEXT PRIMARY KEY NOT NULL, versions TEXT NOT NULL, format INTEGER NOT NULL)";
+
+type Versions = BTreeSet<String>;
+
+#[derive(Default)]
+pub(super) struct Inherited {
+    stored: BTreeMap<String, Versions>,
+    /// What each history holds now.
+    present: BTreeMap<String, Versions>,
+    /// Time of Quire's first run, in seconds since 1970. `None` during that run.
+    since: Option<i64>,
+}
+
+impl Inherited {
+    pub(super) async fn read(tx: &mut dyn Tx, since: Option<i64>) -> Result<Inherited, Error> {
+        let mut inherited = Inherited { since, ..Inherited::default() };
+        if since.is_none() || !has_table(tx, "quire_inherited").await? {
+            return Ok(inherited);
+        }
+        let sql = "SELECT history, versions, format FROM quire_inherited";
+        let found: Vec<(String, String, u64)> =
+            rows(tx, sql, params![]).await.within("the table quire_inherited")?;
+        for (history, versions, format) in found {
+            let versions = serde_json::from_str(&versions).ok().filter(|_| format == FORMAT);
+            let later = "quire_inherited was written by a later quire: use that version";
+            inherited.stored.insert(history, versions.ok_or_else(|| Error::other(later))?);
+        }
+        Ok(inherited)
+    }
+
+    /// Returns the positions of the files that `history` has gained. `places` has that of each row.
+    pub(super) fn compare(
+        &mut self,
+        history: &History,
+        places: &[Option<usize>],
+        files: &Files<'_>,
+    ) -> Vec<usize> {
+        let versions = history.rows.iter().map(|row| row.version.clone());
+        self.present.insert(history.table.clone(), versions.collect());
+        let Some(since) = self.since else { return Vec::new() };
+
+        let stored = self.stored.get(&history.table);
+        let is_gained = |row: &Row| match stored {
+            Some(stored) => !stored.contains(&row.version),
+            // A history that goes beyond our files is that of files which were merged.
+            None => places.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
+        };
+        let highest = stored.into_iter().flatten().filter_map(|it| Number::of(it)).max();
+
+        let mut gained = Vec::new();
+        for (row, place) in history.rows.iter().zip(places).filter(|(row, _)| is_gained(row)) {
+            match row.outcome {
+                Outcome::Applied => gained.extend(*place),
+                // The one row of such a history stands for all lower numbers.
+                Outcome::AppliedUpTo | Outcome::Failed if history.rows.len() == 1 => {
+                    let last = Number::of(&row.version);
+                    gained.extend((0..files.texts.len()).filter(|place| {
+                        let number = Number::of(files.versions.path(*place));
+                        highest < number && number <= last
+                    }));
+                }
+                _ => {}
+            }
+        }
+        gained
+    }
+
+    /// Stores each history that has no row yet. With `replaces`, stores all.
+    pub(super) async fn write(&self, tx: &mut dyn Tx, replaces: bool) -> Result<(), Error> {
+        for (history, versions) in &self.present {
+            if self.stored.get(history).is_some_and(|stored| !replaces || stored == versions) {
+                continue;
+            }
+            let versions = serde_json::Value::from_iter(versions.iter().cloned()).to_string();
+            tx.execute(TABLE, params![]).await?;
+            let sql = "REPLACE INTO quire_inherited VALUES (?, ?, ?)";
+            tx.execute(sql, params![history, versions, FORMAT]).await?;
+        }
+        Ok(())
+    }
+}
