@@ -260,10 +260,10 @@ class Connections(NodeTest):
         shop.execute("INSERT INTO t VALUES (1, 2)")
         self.assertRaises(quire.IntegrityError, shop.commit)
         self.assertRaises(quire.TransactionRolledBack, shop.execute, "SAVEPOINT s")
-        self.assertRaisesRegex(quire.Error, "no such table", shop.execute, "INSERT INTO nope VALUES (1)")
+        self.assertRaises(quire.TransactionRolledBack, shop.execute, "INSERT INTO t VALUES (2, NULL)")
         self.assertRaises(quire.TransactionRolledBack, shop.commit)
 
-        # A program that was told can go on without `rollback()`.
+        shop.rollback()
         shop.execute("INSERT INTO t VALUES (2, NULL)")
         shop.commit()
 

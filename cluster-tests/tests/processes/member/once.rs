@@ -210,9 +210,7 @@ async fn a_repeat_while_the_first_still_runs() -> Result<()> {
     Ok(())
 }
 
-/// A request is delayed until the node has executed its retry and has forgotten the id. The node
-/// assumes that a request may have been sent right after the previous answer on its connection. If
-/// it has forgotten an id that was stored after that answer, it refuses the request.
+/// A request is delayed until the node has executed its retry, and many requests with large answers.
 #[tokio::test]
 async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -223,7 +221,7 @@ async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Resul
     raw.send(&[again, insert.clone()]).await?;
     ensure!(raw.answer().await? == Said::Message(Response::Empty));
     ensure!(raw.answer().await?.failure().is_none());
-    // Fills the node's table of requests with large results, so that the node forgets the first id.
+    // These answers are more than the node's table of requests may hold.
     let large = query_sql("INSERT INTO t VALUES(2) RETURNING zeroblob(65000)");
     for number in 0..600_u128 {
         let id = (number << 8 | 2).to_le_bytes();
@@ -232,13 +230,8 @@ async fn a_first_sending_that_a_repeat_has_overtaken_is_not_run_again() -> Resul
         let said = raw.answer().await?;
         ensure!(matches!(said, Said::Rows(..)), "{number}: {said:?}");
     }
-    let said = once(&mut late, 1, insert.clone()).await?;
-    let (code, text) = said.failure().with_context(|| format!("{said:?}"))?;
-    assert!(code == 1101 && text.contains("nothing was executed now"), "{code} {text}");
+    assert_eq!(once(&mut late, 1, insert).await?.failure(), None);
     assert_eq!(raw.integer("SELECT count(*) FROM t WHERE a = 1").await?, 1);
-    // The node has just answered on this connection, so it treats the next request as recent.
-    let told = once(&mut late, 3, insert).await?;
-    assert_eq!(told.failure(), None);
     Ok(())
 }
 

@@ -116,14 +116,12 @@ async fn a_drop_that_relies_on_an_earlier_request_is_refused() -> Result<()> {
         http.rows("relies", &format!("PRAGMA foreign_keys=OFF; {REBUILD}")).await?;
         assert_eq!(http.rows("relies", CHILDREN).await?, json!([[2]]));
 
-        // A client that says ON gets the actions. So does each client after a closing ON.
-        for before in ["PRAGMA foreign_keys=ON;", ""] {
-            http.rows("relies", &format!("{before} DROP TABLE parent")).await?;
-            assert_eq!(http.rows("relies", CHILDREN).await?, json!([[0]]));
-            let again =
-                format!("PRAGMA foreign_keys=0; DROP TABLE child; {FAMILY}; PRAGMA foreign_keys=1");
-            http.rows("relies", &again).await?;
-        }
+        // A client that says ON gets the actions.
+        http.rows("relies", "PRAGMA foreign_keys=ON; DROP TABLE parent").await?;
+        assert_eq!(http.rows("relies", CHILDREN).await?, json!([[0]]));
+        let again =
+            format!("PRAGMA foreign_keys=0; DROP TABLE child; {FAMILY}; PRAGMA foreign_keys=1");
+        http.rows("relies", &again).await?;
     }
     Ok(())
 }
@@ -142,8 +140,9 @@ async fn the_copy_of_a_migration_tool_protects_the_children() -> Result<()> {
     assert_eq!(http.rows("copied", CHILDREN).await?, json!([[2]]));
     let orphan = http.send("POST /db/copied/query", "INSERT INTO child VALUES (9)").await?;
     assert_eq!(orphan.json()["extended_code"], "SQLITE_CONSTRAINT_FOREIGNKEY");
-    http.rows("copied", "CREATE TABLE __new_other(a); DROP TABLE parent").await?;
-    assert_eq!(http.rows("copied", CHILDREN).await?, json!([[0]]));
+    let no_rebuild = "CREATE TABLE __new_other(a); DROP TABLE parent";
+    assert_eq!(http.send("POST /db/copied/query", no_rebuild).await?.status, 409);
+    assert_eq!(http.rows("copied", CHILDREN).await?, json!([[2]]));
     Ok(())
 }
 

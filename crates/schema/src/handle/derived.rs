@@ -49,8 +49,10 @@ impl Cluster {
             let claim = parts.files.claim(&own.dir);
             Derived { id: claim.id(&own.address), _claim: claim, registration: None }
         };
-        let derived_id =
-            parts.registration.is_none().then(|| self.inner.derived.lock().get_or_insert_with(claim).id);
+        let derived_id = parts
+            .registration
+            .is_none()
+            .then(|| self.inner.derived.lock().get_or_insert_with(claim).id);
         let (address, given) = (&own.address, own.registration.clone());
         let look = |mut tx: Work| async move {
             let registration = match derived_id {

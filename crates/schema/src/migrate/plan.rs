@@ -96,7 +96,9 @@ impl<'a> Plan<'a> {
                      it contains with --baseline, or pass --ignore-history to run all files",
                 ));
             }
-            check_untracked(tx, &pending).await?;
+            if !others.takeover.has_history() {
+                check_untracked(tx, &pending).await?;
+            }
         }
         others.takeover.remember(tx, run.ignores_history).await?;
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));

@@ -42,7 +42,7 @@ pub(crate) async fn check(
                 return Err(Error::other(format!(
                     "{} {} the table {table:?}, which has rows, and the database has no history \
                      that says whether this file has run: name the last file that the database \
-                     contains with {baseline}; {}",
+                     contains with {baseline} NUMBER; {}",
                     file.name.escape_debug(),
                     if harm == Use::Drop { "drops" } else { "writes to" },
                     as_written::advice(file.name)

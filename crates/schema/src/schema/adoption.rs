@@ -84,7 +84,7 @@ impl Schema {
         if let Some(warning) = takeover.judge(&files, &start, &advice)? {
             tracing::warn!(module = module.name(), "{warning}");
         }
-        if initial == 0 && baseline.is_none() {
+        if initial == 0 && baseline.is_none() && !takeover.has_history() {
             let files: Vec<Untracked<'_>> = updates.iter().filter_map(untracked).collect();
             untracked::check(tx, &files, "--schema-baseline").await?;
         }

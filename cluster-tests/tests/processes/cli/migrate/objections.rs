@@ -39,7 +39,7 @@ async fn a_file_for_another_database_is_named() -> Result<()> {
     let files =
         [("1_a.up.sql", FIRST), ("2_b.sqlite3.up.sql", SECOND), ("3_c.postgres.up.sql", THIRD)];
     let dir = &folder(cluster, name, &files)?;
-    warned(&cluster.quire(&["migrate", name, dir, "--dry-run"])?, "--skip '*.postgres.up.sql'")?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "--skip '*.postgres.up.sql'")?;
 
     warned(&cluster.quire(&["migrate", name, dir, "--skip", "*.postgres.up.sql"])?, "not run")?;
     assert_eq!(integer(cluster, name, TRACE).await?, 12);
@@ -254,11 +254,14 @@ async fn a_lone_down_file_does_not_run() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_property_of_liquibase_without_a_value_warns() -> Result<()> {
+async fn a_property_of_liquibase_without_a_value_is_refused() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_property");
     let sql = "--liquibase formatted sql\nCREATE TABLE t AS SELECT '${owner}' AS n";
     let dir = &folder(cluster, name, &[("1_a.sql", sql)])?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "Liquibase's properties")
+    refused(&cluster.quire(&["migrate", name, dir])?, "a property of Liquibase")?;
+    run(cluster, &["migrate", name, dir, "--placeholder", "owner=7"])?;
+    assert_eq!(integer(cluster, name, "SELECT n + 0 FROM t").await?, 7);
+    Ok(())
 }
 
 /// drizzle writes the schema of an existing database into a comment.

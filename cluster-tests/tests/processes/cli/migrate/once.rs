@@ -33,7 +33,7 @@ async fn a_database_without_a_history_keeps_its_rows() -> Result<()> {
         (["DROP TABLE IF EXISTS u; CREATE TABLE u(n);", SECOND], Some(12)),
     ]) {
         let name = &format!("m_untracked{at}");
-        run(cluster, &["sql", name, FIRST])?;
+        run(cluster, &["sql", name, "--", FIRST])?;
         let dir = &folder(cluster, name, &[("1_a.sql", files[0]), ("2_b.sql", files[1])])?;
         let output = cluster.quire(&["migrate", name, dir])?;
         match expected {
@@ -50,7 +50,10 @@ async fn a_file_that_the_other_tool_has_applied_since_does_not_run_again() -> Re
     let cluster = &*CLUSTER.get().await?;
     for (at, (table, record)) in (0..).zip(HISTORIES) {
         let name = &format!("m_gained{at}");
-        run(cluster, &["sql", name, &format!("{FIRST} {table} {}", record.replace('#', "1"))])?;
+        run(
+            cluster,
+            &["sql", name, "--", &format!("{FIRST} {table} {}", record.replace('#', "1"))],
+        )?;
         let dir = &folder(cluster, name, &[("1_a.sql", FIRST)])?;
         run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
 
@@ -77,7 +80,7 @@ async fn the_numbers_of_merged_files_are_free() -> Result<()> {
     for (at, ((table, record), afterwards)) in (0..).zip(cases) {
         let name = &format!("m_merged_numbers{at}");
         let records = ["1", "2", "3"].map(|version| record.replace('#', version)).concat();
-        run(cluster, &["sql", name, &format!("{FIRST} {table} {records}")])?;
+        run(cluster, &["sql", name, "--", &format!("{FIRST} {table} {records}")])?;
         let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
         run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
         run(cluster, &["sql", name, &format!("{afterwards}; SELECT 1")])?;

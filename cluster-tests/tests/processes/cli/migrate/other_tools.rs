@@ -179,7 +179,7 @@ async fn a_baseline_keeps_applied_files_from_running_again() -> Result<()> {
     folder(cluster, name, &files(PLAIN))?;
     run(cluster, &["sql", name, "INSERT INTO goose_db_version VALUES (9, 3, 1, NULL)"])?;
     run(cluster, &["sql", name, THIRD])?;
-    warned(&cluster.quire(&["migrate", "status", name, dir])?, "has its number")?;
+    warned(&cluster.quire(&["migrate", "status", name, dir])?, "--baseline 3")?;
     run(cluster, &["migrate", name, dir, "--baseline", "3"])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
@@ -210,17 +210,17 @@ async fn an_empty_history_is_an_empty_database() -> Result<()> {
     Ok(())
 }
 
-/// The application's own table looks a little like a history. The files run, with a warning.
+/// The application's own table looks a little like a history. The files run.
 #[tokio::test(flavor = "multi_thread")]
-async fn tables_without_a_history_get_a_warning() -> Result<()> {
+async fn tables_without_a_history_stop_no_file_that_leaves_them_alone() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_birds");
     let birds = "CREATE TABLE migration(id, name); INSERT INTO migration VALUES (1, '1 stork');
         CREATE TABLE immigration(id); INSERT INTO immigration VALUES (1), (x'ff00');
         CREATE VIRTUAL TABLE notes USING fts5(text)";
     run(cluster, &["sql", "--create", name, birds])?;
     let dir = &folder(cluster, name, &[("1.sql", FIRST)])?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "had tables, but no history")?;
     ensure!(cluster.quire(&["migrate", name, dir])?.stderr.is_empty());
+    assert_eq!(integer(cluster, name, TRACE).await?, 1);
     Ok(())
 }
 
@@ -348,15 +348,14 @@ async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
 
     folder(cluster, name, &[("1_all.sql", FIRST), ("2_new.sql", THIRD)])?;
-    run(cluster, &["migrate", name, dir, "--ignore-history", "--dry-run"])?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "2_new.sql runs as a new file")?;
+    run(cluster, &["migrate", name, dir])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
     Ok(())
 }
 
-/// After the first run, a history refuses a file only by its checksum or its name.
+/// After the first run, a history refuses a file by its checksum, its name or a gained number.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_checksum_or_a_name_refuses_a_later_file() -> Result<()> {
+async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
     const CHECKSUM_OF_SECOND: i32 = 938_800_604;
     let cluster = &*CLUSTER.get().await?;
     let flyway = |checksum: i32| {
@@ -375,8 +374,8 @@ async fn only_a_checksum_or_a_name_refuses_a_later_file() -> Result<()> {
         (flyway(7), FLYWAY_NAMES, false),
         (format!("{FLYWAY} ('1.1', 'BASELINE', 1)"), FLYWAY_NAMES, false),
         (format!("{PRISMA}, ('20240103120000_other', 5, NULL)"), PRISMA_NAMES, false),
-        (format!("{GOOSE}, (3, 1)"), PLAIN, false),
-        (format!("{GOLANG_MIGRATE} (3, 1)"), PLAIN, false),
+        (format!("{GOOSE}, (3, 1)"), PLAIN, true),
+        (format!("{GOLANG_MIGRATE} (3, 0)"), PLAIN, true),
         (wordless.to_owned(), "1.sql 2.sql 3.sql", false),
     ]) {
         let name = &format!("m_later{at}");

@@ -136,7 +136,7 @@ async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
         {"when": 3, "tag": "0001_c"}]}"#;
     let files = [("meta/_journal.json", journal), ("0000_a.sql", FIRST), ("0001_z.sql", SECOND)];
     let dir = &folder(cluster, name, &files)?;
-    warned(&cluster.quire(&["migrate", name, dir])?, "lists 0001_c.sql, which is missing")?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "lists 0001_c.sql, which is missing")?;
     run(cluster, &["migrate", name, dir, "--skip", "0001_c.sql"])?;
     fs::write(format!("{dir}/0001_c.sql"), THIRD)?;
     run(cluster, &["migrate", name, dir])?;
@@ -157,8 +157,8 @@ async fn files_in_a_directory_run_or_are_named() -> Result<()> {
         ("undo/V3__c.sql", DOWN),
     ];
     let dir = &folder(cluster, name, &files)?;
-    let words = "release-2/x/V2__b.sql is in a directory: pass --recursive";
-    warned(&cluster.quire(&["migrate", name, dir, "--dry-run"])?, words)?;
+    let words = "release-2/x/V2__b.sql, which is in a directory: pass --recursive";
+    refused(&cluster.quire(&["migrate", name, dir])?, words)?;
     run(cluster, &["migrate", name, dir, "--recursive", "--skip", "test"])?;
     assert_eq!(integer(cluster, name, TRACE).await?, 123);
 
@@ -247,10 +247,9 @@ async fn a_placeholder_is_filled_or_named() -> Result<()> {
     warned(&cluster.quire(&command)?, "no file has the placeholder \"onwer\"")?;
     assert_eq!(integer(cluster, name, TRACE).await?, 124);
 
-    // Without any value, the project may have no placeholders at all.
     fs::write(format!("{dir}/V4__d.sql"), text.1)?;
-    warned(&cluster.quire(&command[..3])?, "V4__d.sql: the placeholder ${x} has no value")?;
-    assert_eq!(integer(cluster, name, TRACE).await?, 128);
+    refused(&cluster.quire(&command[..3])?, "V4__d.sql: the placeholder ${x} has no value")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 124);
     Ok(())
 }
 

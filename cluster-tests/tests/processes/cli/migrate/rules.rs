@@ -67,7 +67,7 @@ async fn a_condition_of_liquibase_that_holds_refuses_nothing() -> Result<()> {
     for condition in ["dbms:h2", "dbms:!sqlite", "ignore:true", &check(0)] {
         refused(&migrate("m_liquibase", condition)?, "condition of Liquibase")?;
     }
-    warned(&migrate("m_liquibase", "context:prod")?, "whatever its conditions say")
+    warned(&migrate("m_liquibase", "context:prod")?, "whatever its context and labels are")
 }
 
 /// A rebuild saves the child rows and puts them back. Their triggers refill the full-text index.

@@ -149,7 +149,7 @@ async fn one_message_settles_a_shared_number() -> Result<()> {
     Ok(())
 }
 
-/// Handwritten files beside drizzle's run, and an archive stays unused. Each kind gets one line.
+/// Handwritten files beside drizzle's run once they are listed, and an archive stays unused. Each kind gets one line.
 #[tokio::test(flavor = "multi_thread")]
 async fn leftovers_stop_no_run() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_leftovers");
@@ -163,8 +163,9 @@ async fn leftovers_stop_no_run() -> Result<()> {
         ("archive/V1__old.sql", DOWN),
     ];
     let dir = &folder(cluster, name, &files)?;
+    refused(&cluster.quire(&["migrate", name, dir])?, "2_b.sql is not in drizzle's journal")?;
+    fs::write(format!("{dir}/run-as-written"), "2_b.sql\n3_c.sql\n")?;
     let output = cluster.quire(&["migrate", name, dir])?;
-    warned(&output, "2_b.sql, 3_c.sql: drizzle runs no file that its journal lacks")?;
     warned(&output, "not run: archive, meta, 2 down files\n")?;
     warned(&cluster.quire(&["migrate", "status", name, dir])?, "--skip archive")?;
 

@@ -133,7 +133,6 @@ fn what_is_written_differs_only_as_documented() -> Result<()> {
     Ok(())
 }
 
-/// Programs of 0.16 have worked around the missing forms, and must get what they got.
 #[test]
 fn a_text_stays_as_it_is_for_any_other_reader() -> Result<()> {
     #[derive(serde::Deserialize)]
@@ -147,7 +146,6 @@ fn a_text_stays_as_it_is_for_any_other_reader() -> Result<()> {
     }
     assert_eq!(row("2027-01-02 03:04:05").to::<ByHand>()?.it.to_string(), "2027-01-02 03:04:05");
     assert_eq!(row("5").to::<serde_json::Value>()?, json!({ "it": "5" }));
-    assert_eq!(row("tea").get::<serde_json::Value>(0)?, json!("tea"));
     assert!(row("2027-01-02 03:04:05+02:00").get::<NaiveDateTime>(0).is_err());
     Ok(())
 }

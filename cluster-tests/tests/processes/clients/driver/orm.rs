@@ -86,7 +86,8 @@ fn kind<T>(result: QueryResult<T>) -> Option<Kind> {
 async fn each_connection_has_its_own_settings_and_rowids() -> Result<()> {
     let (node, _) = shop().await?;
     let handle = Database::connect(&format!("{}?foreign_keys=false", node.url("shop")))?;
-    let (mut one, mut other) = (QuireConnection::new(handle.clone())?, QuireConnection::new(handle)?);
+    let (mut one, mut other) =
+        (QuireConnection::new(handle.clone())?, QuireConnection::new(handle)?);
     let ask = |shop: &mut QuireConnection, sql: &str| {
         diesel::select(diesel::dsl::sql::<diesel::sql_types::BigInt>(sql)).get_result::<i64>(shop)
     };
@@ -121,9 +122,9 @@ async fn the_usual_queries_work() -> Result<()> {
         .bind::<diesel::sql_types::Integer, _>(1);
     assert_eq!(by_hand.get_result::<Item>(shop)?, tea);
     let added_at = tea.added_at.and_utc();
-    let with_zone = item::table
-        .select(item::added_at)
-        .filter(diesel::dsl::sql::<Bool>("added_at || '+00:00' = ").bind::<Timestamptz, _>(added_at));
+    let with_zone = item::table.select(item::added_at).filter(
+        diesel::dsl::sql::<Bool>("added_at || '+00:00' = ").bind::<Timestamptz, _>(added_at),
+    );
     assert_eq!(with_zone.first::<DateTime<Utc>>(shop)?, added_at);
 
     let rows = [new("tea", Some(1)), new("salt", None), new("rice", Some(2)), new("oil", Some(3))];

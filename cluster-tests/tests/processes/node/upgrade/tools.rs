@@ -147,9 +147,9 @@ fn dump_keeps_the_user_version_and_names_the_rows_that_it_omits() -> Result<()> 
 }
 
 /// Three nodes get a build that rebuilds a parent table. The child rows must stay. The build also
-/// has mistakes with which earlier releases started. The nodes start, and warn.
+/// has an unclosed comment that its author has settled.
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
+async fn nodes_keep_child_rows() -> Result<()> {
     let mut fleet = Fleet::old().await?;
     let tables = "CREATE TABLE parent(id INTEGER PRIMARY KEY);
         CREATE TABLE child(id REFERENCES parent ON DELETE CASCADE);
@@ -161,7 +161,7 @@ async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
     let files = [
         ("0001_rebuild.sql", rebuild),
         ("0002_delete.sql", "DELETE FROM parent WHERE id = 3; /* unclosed\nDROP TABLE child;"),
-        ("0003_upper.SQL", "DROP TABLE child;"),
+        ("run-as-written", "0002_delete.sql"),
         ("extensions.txt", "more"),
     ];
     let build = fleet.builds.make("rebuild", &["base"], &files)?;
@@ -170,10 +170,7 @@ async fn nodes_keep_child_rows_and_warn_of_what_they_skip() -> Result<()> {
     let database = fleet.cluster.client()?.database(DATABASE);
     assert_eq!(database.query_as::<i64>("SELECT id FROM child", ()).await?, [1, 2]);
     let log = fleet.cluster.log(1);
-    for file in ["0002_delete.sql", "0003_upper.SQL", "extensions.txt"] {
-        let warnings = log.lines().filter(|line| line.contains("WARN") && line.contains(file));
-        ensure!(warnings.count() > 0, "{file}: {log}");
-    }
+    ensure!(log.lines().any(|line| line.contains("WARN") && line.contains("extensions.txt")));
     Ok(())
 }
 

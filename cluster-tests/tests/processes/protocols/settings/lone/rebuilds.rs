@@ -32,28 +32,35 @@ async fn a_lone_on_ends_the_off_unless_a_new_table_has_its_first_name() -> Resul
     let own_off = format!("{OFF}; {CREATE}");
     let used_off = format!("{OFF}; {CREATE}; {COPY}");
     let closed_off = format!("{OFF}; {CREATE}; {COPY}; {ON}");
-    let cases: &[(&[&str], i64)] = &[
-        (&[OFF, DROP], 2),
-        (&[OFF, CREATE, ON, ON, DROP], 2),
-        (&[&own_off, ON, DROP], 2),
-        (&[&used_off, DROP], 2),
-        (&[OFF, CREATE, COPY, ON, DROP, RENAME, CREATE, COPY, DROP], 2),
-        (&[OFF, CREATE, ON, "DELETE FROM parent WHERE id = 1", DROP], 1),
-        (&[OFF, ON, DROP], 0),
-        (&[OFF, CREATE, &own_on], 0),
-        (&[&closed_off, DROP], 0),
-        (&[CREATE, OFF, CREATE, ON, DROP], 0),
-        (&[OFF, CREATE, "ALTER TABLE [any name] RENAME TO other", ON, DROP], 0),
-        (&[OFF, CREATE, COPY, ON, DROP, RENAME, ON, DROP], 0),
-        (&[OFF, CREATE, COPY, DROP, RENAME, ON, CREATE, DROP], 0),
+    let filled = "INSERT INTO [any name] VALUES (1), (2)";
+    let (own_off, own_copy) = (format!("{own_off}; {filled}"), format!("{COPY} WHERE id > 1"));
+    // The child rows that are left, or `None` if the last request is refused.
+    let cases: &[(&[&str], Option<i64>)] = &[
+        (&[OFF, DROP], Some(2)),
+        (&[OFF, CREATE, COPY, ON, ON, DROP], Some(2)),
+        (&[&own_off, ON, DROP], Some(2)),
+        (&[&used_off, DROP], Some(2)),
+        (&[OFF, CREATE, COPY, ON, DROP, RENAME, CREATE, COPY, DROP], Some(2)),
+        (&[OFF, CREATE, ON, "DELETE FROM parent WHERE id = 1", &own_copy, DROP], Some(1)),
+        (&[OFF, CREATE, &own_on], Some(0)),
+        (&[OFF, ON, DROP], None),
+        (&[&closed_off, DROP], None),
+        (&[CREATE, OFF, CREATE, ON, DROP], None),
+        (&[OFF, CREATE, "ALTER TABLE [any name] RENAME TO other", ON, DROP], None),
+        (&[OFF, CREATE, COPY, ON, DROP, RENAME, ON, DROP], None),
+        (&[OFF, CREATE, COPY, DROP, RENAME, ON, CREATE, DROP], None),
     ];
     for (at, (requests, children)) in cases.iter().enumerate() {
         let name = format!("first-names-{at}");
         http.create(&name, FAMILY).await?;
-        for sql in *requests {
+        let (last, earlier) = requests.split_last().context("a request")?;
+        for sql in earlier {
             http.rows(&name, sql).await.with_context(|| format!("{requests:?}"))?;
         }
-        assert_eq!(http.rows(&name, CHILDREN).await?, json!([[children]]), "{requests:?}");
+        let dropped = http.rows(&name, last).await;
+        assert_eq!(dropped.is_ok(), children.is_some(), "{requests:?}: {dropped:?}");
+        let left = json!([[children.unwrap_or(2)]]);
+        assert_eq!(http.rows(&name, CHILDREN).await?, left, "{requests:?}");
     }
     Ok(())
 }
@@ -95,7 +102,8 @@ async fn a_rebuild_outlives_its_leader_and_binds_only_its_user() -> Result<()> {
         tool.rows("shop", sql).await?;
     }
     assert_eq!(tool.rows("shop", CHILDREN).await?, json!([[2]]));
-    other.rows("shop", DROP).await?;
-    assert_eq!(tool.rows("shop", CHILDREN).await?, json!([[0]]));
+    tool.rows("shop", COPY).await?;
+    ensure!(other.rows("shop", DROP).await.is_err());
+    assert_eq!(tool.rows("shop", CHILDREN).await?, json!([[2]]));
     Ok(())
 }
