@@ -187,7 +187,7 @@ async function triggersAndCascadesAreTold() {
   await sees("Its triggers may have changed it again");
   assert.deepEqual(await sql("SELECT n FROM copy"), [[2]]);
   await visit({ page: "SQL" });
-  await run("DELETE FROM stock");
+  await run("PRAGMA foreign_keys = ON; DROP TABLE stock");
   await sees("written or deleted indirectly");
 }
 

@@ -52,7 +52,9 @@ fn unread_file(folder: &Folder, done: Option<&File>) -> Option<String> {
         // Flyway would refuse two files with one version, so it does not read that directory.
         let is_own = folder.files.iter().all(|file| file.number != number);
         let is_for_others = path.split('/').any(entries::is_other_dialect);
-        let is_later = number > done.and_then(|file| file.number.clone());
+        // Files before the folder's first one were merged into it, and put aside.
+        let first = folder.files.iter().find(|file| file.number.is_some());
+        let is_later = number > done.or(first).and_then(|file| file.number.clone());
         is_later && is_own && !is_for_others
     };
     let is_of_flyway = folder.files.iter().any(|file| number::is_flyway(&file.name));

@@ -83,7 +83,7 @@ async fn the_numbers_of_merged_files_are_free() -> Result<()> {
         run(cluster, &["sql", name, "--", &format!("{FIRST} {table} {records}")])?;
         let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
         run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
-        run(cluster, &["sql", name, &format!("{afterwards}; SELECT 1")])?;
+        run(cluster, &["sql", name, "--", &format!("{afterwards}; SELECT 1")])?;
 
         fs::write(format!("{dir}/2_b.sql"), SECOND)?;
         fs::write(format!("{dir}/3_c.sql"), THIRD)?;
