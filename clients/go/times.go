@@ -27,17 +27,21 @@ const (
 const (
 	// The stored times are looked at again after this time.
 	timesCheckInterval = time.Minute
-	// Number of rows that are looked at, at each end of a table.
-	timesSampleRows = 16
+	// Number of rows that are looked at, at each end of a table: in a column that is declared for
+	// times, and in one for any text.
+	timesSampleRows = 1000
+	textsSampleRows = 16
 	// Number of columns that one query looks at. SQLite joins at most 500 queries.
 	timesColumnsMax = 200
 
-	findTimeColumns = `SELECT t.name, c.name, t.wr
+	findTimeColumns = `SELECT t.name, c.name, t.wr, c.type LIKE '%DATE%' OR c.type LIKE '%TIME%' AS is_time
 		FROM (SELECT name, wr FROM pragma_table_list WHERE schema = 'main' AND type = 'table'
 			AND name NOT GLOB '_quire_*' LIMIT -1) t, pragma_table_info(t.name, 'main') c
-		WHERE c.type LIKE '%DATE%' OR c.type LIKE '%TIME%'`
-	// Matches the layout of mattn/go-sqlite3, in any zone but UTC.
-	hasOffset = `v GLOB '????-??-?? ??:??:*[+-][0-9][0-9]:[0-9][0-9]' AND v NOT GLOB '*[+-]00:00'`
+		WHERE is_time OR c.type LIKE '%TEXT%' OR c.type LIKE '%CHAR%' OR c.type = ''`
+	// Matches the layouts of mattn/go-sqlite3 and of Time.String, in any zone but UTC.
+	hasOffset = `v GLOB '????-??-?? ??:??:*' AND (
+		v GLOB '*[0-9][+-][0-9][0-9]:[0-9][0-9]' AND v NOT GLOB '*[+-]00:00' AND length(v) <= 35 OR
+		v GLOB '* [+-][0-9][0-9][0-9][0-9] *' AND v NOT GLOB '* +0000 *' AND length(v) <= 64)`
 )
 
 // convertTimes gives the times among values the zone in which they are stored.
@@ -74,8 +78,9 @@ func (c *connector) checkStoredTimes(ctx context.Context) error {
 		var found [][]driver.Value
 		if found, err = other.queryAll(ctx, strings.Join(samples, " UNION ALL ")); len(found) > 0 {
 			return fmt.Errorf("quire: the column %v holds times with an offset, such as %q, which "+
-				"a time in UTC would compare wrongly with: add times=offset to the connection "+
-				"string, or convert the stored times and add times=utc", found[0][0], found[0][1])
+				"a time in UTC would compare wrongly with: if this driver has never written to the "+
+				"database, add times=offset to the connection string; otherwise convert those "+
+				"times, as the driver's README shows", found[0][0], found[0][1])
 		}
 	}
 	if now := time.Now(); err == nil {
@@ -89,9 +94,13 @@ func sampleOffsets(column []driver.Value) string {
 	quote := func(text any, sign string) string {
 		return sign + strings.ReplaceAll(fmt.Sprint(text), sign, sign+sign) + sign
 	}
+	count := textsSampleRows
+	if column[3] == int64(1) {
+		count = timesSampleRows
+	}
 	sample := func(order string) string {
 		return fmt.Sprintf("SELECT v FROM (SELECT +%s AS v FROM main.%s %s LIMIT %d)",
-			quote(column[1], `"`), quote(column[0], `"`), order, timesSampleRows)
+			quote(column[1], `"`), quote(column[0], `"`), order, count)
 	}
 	rows := sample("")
 	if column[2] == int64(0) {

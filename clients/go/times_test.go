@@ -34,9 +34,36 @@ func TestTimesCompareWithStoredOffsets(t *testing.T) {
 		}
 	}
 
-	mustExec(t, offset, "UPDATE visit SET at = datetime(at) || '+00:00'")
+	mustExec(t, offset, `UPDATE visit SET at = datetime(substr(at, 1, 19) || substr(at, -6))
+		|| substr(at, 20, length(at) - 25) || '+00:00' WHERE at GLOB '*[+-]??:??'`)
 	expectValue(t, unchosen, "3", count, ten)
 	expectValue(t, open(t, url+"?times=utc"), "3", count, ten)
+}
+
+func TestOffsetsAreFoundInAnyColumnOfTexts(t *testing.T) {
+	requireCluster(t)
+	noon := time.Date(2024, 1, 1, 12, 0, 0, 0, time.FixedZone("CEST", 7200))
+	for name, stored := range map[string]string{
+		"mattn": "2024-01-01 12:00:00+02:00", "modernc": "2024-01-01 12:00:00.5 +0200 CEST m=+0.001",
+	} {
+		db := open(t, "quire://"+findLeader(t).address+"/offsets_of_"+name)
+		mustExec(t, db, "CREATE TABLE visit(at TEXT)")
+		mustExec(t, db, "INSERT INTO visit VALUES (?)", stored)
+		if _, err := db.Exec("DELETE FROM visit WHERE at > ?", noon); err == nil {
+			t.Fatalf("%s: the time was compared in UTC", name)
+		}
+	}
+}
+
+func TestTimesOfOtherDriversAreRead(t *testing.T) {
+	expected := time.UnixMilli(1700000000500)
+	for _, read := range []any{
+		unixTime(1700000000500), parseTime("2023-11-15 00:13:20.5 +0200 CEST m=+0.001"),
+	} {
+		if moment, _ := read.(time.Time); !moment.Equal(expected) {
+			t.Fatalf("got %v", read)
+		}
+	}
 }
 
 func TestForeignKeysOfTheConnectionString(t *testing.T) {

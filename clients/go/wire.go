@@ -215,7 +215,7 @@ func (f *frame) takeValue(code byte) driver.Value {
 	case valueNull:
 		f.takeWord()
 	case valueUnixTime:
-		return time.Unix(int64(f.takeWord()), 0).UTC()
+		return unixTime(int64(f.takeWord()))
 	case valueTimeText:
 		return parseTime(f.takeText())
 	case valueBoolean:
@@ -224,6 +224,14 @@ func (f *frame) takeValue(code byte) driver.Value {
 		f.err = errMalformed
 	}
 	return nil
+}
+
+// unixTime reads seconds or, from 13 digits on, milliseconds, as mattn/go-sqlite3 does.
+func unixTime(number int64) time.Time {
+	if number > 1e12 || number < -1e12 {
+		return time.UnixMilli(number).UTC()
+	}
+	return time.Unix(number, 0).UTC()
 }
 
 // parseTime reads SQLite's layouts of a date. It returns any other text unchanged.
@@ -236,6 +244,11 @@ func parseTime(text string) driver.Value {
 		if parsed, err := time.ParseInLocation(layout, spaced, time.UTC); err == nil {
 			return parsed
 		}
+	}
+	// modernc.org/sqlite stores what Time.String returns.
+	wallClock, _, _ := strings.Cut(text, " m=")
+	if parsed, err := time.Parse("2006-01-02 15:04:05 -0700 MST", wallClock); err == nil {
+		return parsed
 	}
 	return text
 }

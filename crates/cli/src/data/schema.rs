@@ -160,15 +160,11 @@ async fn check(dir: &Path, functions: Functions) -> Result<()> {
     Ok(())
 }
 
-/// Names the updates that a node of this release runs in another way than one of 0.15.
 fn note_down_sections(module: &Module) {
-    let updates = module.updates().iter().filter(|update| update.has_down_section());
+    let updates = module.updates().iter().filter(|update| update.skips_down_section());
     let names: Vec<&str> = updates.map(Update::name).collect();
     if !names.is_empty() {
-        eprintln!(
-            "not run: the down sections of {}; Quire 0.15 runs them, see docs/compatibility.md",
-            names.join(", ")
-        );
+        eprintln!("not run: the down sections of {}", names.join(", "));
     }
 }
 

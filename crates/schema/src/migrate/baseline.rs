@@ -122,8 +122,9 @@ impl Takeover {
         let last = start.to_run().filter(is_gained).last().unwrap_or(first);
         let name = files.versions.path(first);
         Err(Error::other(format!(
-            "{} would run twice, because the history of {} has gained its number since Quire's \
-             first run: stop using that tool, and pass {} to record what it has applied; {}",
+            "{} may run twice, because the history of {} has its number, and is not known to have \
+             had it at Quire's first run: if that tool has applied this file, stop using the tool, \
+             and pass {}; {}",
             name.escape_debug(),
             self.sources(),
             (advice.baseline)(last),

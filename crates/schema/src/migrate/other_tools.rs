@@ -84,7 +84,7 @@ struct Shape {
 }
 
 /// The first shape that fits a table counts.
-const SHAPES: [Shape; 15] = [
+const SHAPES: [Shape; 17] = [
     Shape {
         tool: "quire migrate",
         name: Name::Contains("quire_migrations"),
@@ -177,6 +177,27 @@ const SHAPES: [Shape; 15] = [
         proof: Proof::Name,
         query: "SELECT id, 'applied', '' FROM {} ORDER BY CAST(id AS INTEGER), id",
     },
+    // The type 1 is a baseline, and 4 marks a file that the user has completed by hand.
+    Shape {
+        tool: "Atlas",
+        name: Name::Any,
+        columns: "version type applied total operator_version",
+        key: Key::Version,
+        proof: Proof::Nothing,
+        query: "SELECT version, CASE WHEN type = 1 THEN 'up to' \
+                WHEN applied < total AND NOT type & 4 THEN 'failed' ELSE 'applied' END, '' FROM {} \
+                WHERE version NOT GLOB '.*' ORDER BY CAST(version AS INTEGER), version",
+    },
+    // A row is one changeset, with the path of its changelog. That need not be a file of SQL.
+    Shape {
+        tool: "Liquibase",
+        name: Name::Any,
+        columns: "filename orderexecuted exectype",
+        key: Key::Guess,
+        proof: Proof::Nothing,
+        query: "SELECT substr(filename, length(rtrim(filename, replace(filename, '/', ''))) + 1), \
+                'applied', '' FROM {} GROUP BY filename ORDER BY min(orderexecuted)",
+    },
     // Rails and many programs of their own have this table too. Under another name, such a column
     // often counts the migrations of a library.
     Shape {
@@ -231,8 +252,9 @@ const GOOSE: Shape = Shape {
             AND is_applied NOT IN (0, 'false', 'f') AND version_id <> 0 ORDER BY version_id",
 };
 
-/// The columns with a version and its time, in the tables of goose and of Diesel.
-const TIMES: [[&str; 2]; 2] = [["version_id", "tstamp"], ["version", "run_on"]];
+/// The columns with a version and its time, in the tables of goose, Diesel and Atlas.
+const TIMES: [[&str; 2]; 3] =
+    [["version_id", "tstamp"], ["version", "run_on"], ["version", "executed_at"]];
 
 /// A history has at most this many rows, so a large table of the application is not read whole.
 const ROWS_MAX: usize = 100_000;

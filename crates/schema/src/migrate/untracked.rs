@@ -31,10 +31,20 @@ pub(crate) async fn check(
     let mut lacking = tables_after(&Vec::from_iter(files.iter().map(|file| file.sql)));
     lacking.retain(|table| !has(&present, table));
 
+    let pieces = files.iter().flat_map(|file| sql::pieces(file.sql));
+    let changes = Vec::from_iter(pieces.filter_map(|piece| column_change(piece.text)));
+    // A change would fail the second time, unless another one makes way for it.
+    let fails_again = |change: ColumnChange<'_>| {
+        let is_opposite = |other: &ColumnChange<'_>| {
+            other.table.eq_ignore_ascii_case(change.table) && other.adds != change.adds
+        };
+        !changes.iter().any(is_opposite)
+    };
+
     let mut is_new = false;
     for file in files {
         let statements = || sql::pieces(file.sql).map(|piece| piece.text);
-        is_new |= statements().any(changes_columns)
+        is_new |= statements().filter_map(column_change).any(fails_again)
             || tables_after(&[file.sql]).iter().any(|table| has(&lacking, table));
         for (harm, table) in statements().filter_map(harm).filter(|_| !file.is_as_written) {
             if (harm == Use::Drop || !is_new) && has(&present, table) && has_rows(tx, table).await?
@@ -53,10 +63,19 @@ pub(crate) async fn check(
     Ok(())
 }
 
-/// True for an ALTER TABLE that would fail the second time.
-fn changes_columns(statement: &str) -> bool {
-    Verb::of(statement) == Verb::Alter
-        && !statement::tables(statement).iter().any(|(how, _)| *how == Use::RenameTo)
+/// An ALTER TABLE that adds a column, or else drops or renames one.
+struct ColumnChange<'a> {
+    table: &'a str,
+    adds: bool,
+}
+
+fn column_change(statement: &str) -> Option<ColumnChange<'_>> {
+    let uses = statement::tables(statement);
+    if Verb::of(statement) != Verb::Alter || uses.iter().any(|(how, _)| *how == Use::RenameTo) {
+        return None;
+    }
+    let adds = sql::words(statement).any(|word| is_listed(word, "ADD"));
+    Some(ColumnChange { table: uses.first()?.1, adds })
 }
 
 /// Returns the table whose rows a statement may change again each time that it runs.

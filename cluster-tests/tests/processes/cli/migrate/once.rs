@@ -12,9 +12,11 @@ const GOOSE: &str = "CREATE TABLE goose_db_version(id INTEGER PRIMARY KEY, versi
                      tstamp DEFAULT '2020-01-01 00:00:00');";
 const MIGRATE: &str = "CREATE TABLE schema_migrations(version, dirty);";
 const DBMATE: &str = "CREATE TABLE schema_migrations(version);";
+const ATLAS: &str = "CREATE TABLE revisions(version, type, applied, total, operator_version);";
 
 /// Each tool's history, and the statement by which it records the version `#`.
-const HISTORIES: [(&str, &str); 3] = [
+const HISTORIES: [(&str, &str); 4] = [
+    (ATLAS, "INSERT INTO revisions VALUES ('#', 2, 1, 1, '');"),
     (GOOSE, "INSERT INTO goose_db_version(version_id, is_applied) VALUES (#, 1);"),
     (MIGRATE, "DELETE FROM schema_migrations; INSERT INTO schema_migrations VALUES (#, 0);"),
     (DBMATE, "INSERT INTO schema_migrations VALUES ('#');"),
@@ -30,6 +32,7 @@ async fn a_database_without_a_history_keeps_its_rows() -> Result<()> {
         ([adopts, "INSERT INTO t VALUES (1);"], None),
         ([adopts, "INSERT INTO t SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM t);"], Some(1)),
         ([adopts, &format!("ALTER TABLE t ADD more; {SECOND}")], Some(12)),
+        ([adopts, &format!("ALTER TABLE t ADD more; {SECOND} ALTER TABLE t DROP more;")], None),
         (["DROP TABLE IF EXISTS u; CREATE TABLE u(n);", SECOND], Some(12)),
     ]) {
         let name = &format!("m_untracked{at}");
@@ -107,7 +110,9 @@ async fn a_run_that_would_differ_from_the_folders_tool_is_refused() -> Result<()
     let [second, third] = [SECOND, THIRD].map(|sql| format!("-- +goose Up\n{sql}"));
     let text = "UPDATE t SET n = '${n}' + 0";
     let liquibase = format!("--liquibase formatted sql\n{text}");
-    let cases: [(&[(&str, &str)], &str, i64); 8] = [
+    type Files<'a> = &'a [(&'a str, &'a str)];
+    let cases: [(Files<'_>, &str, i64); 9] = [
+        (&[("V1__a.sql", FIRST), ("views/R__b.sql", SECOND)], "--recursive", 12),
         (
             &[("V1__a.sql", FIRST), ("data/V2__b.sql", SECOND), ("V3__c.sql", THIRD)],
             "--recursive",

@@ -364,6 +364,8 @@ async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
         )
     };
     let own = "CREATE TABLE app_migrations AS SELECT '0002_b' AS version";
+    let liquibase = "CREATE TABLE DATABASECHANGELOG AS \
+                     SELECT 'db/0002_b.sql' AS FILENAME, 1 AS ORDEREXECUTED, 'EXECUTED' AS EXECTYPE";
     let wordless = "CREATE TABLE gorp_migrations AS SELECT '2.sql' AS id, 0 AS applied_at";
 
     for (at, (history, names, is_refused)) in (0..).zip([
@@ -371,6 +373,7 @@ async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
         (format!("{PRISMA}, ('20240102120000_b', 5, NULL)"), PRISMA_NAMES, true),
         (format!("{DRIZZLE} ('y', 1709144284383)"), PLAIN, true),
         (own.to_owned(), PLAIN, true),
+        (liquibase.to_owned(), PLAIN, true),
         (flyway(7), FLYWAY_NAMES, false),
         (format!("{FLYWAY} ('1.1', 'BASELINE', 1)"), FLYWAY_NAMES, false),
         (format!("{PRISMA}, ('20240103120000_other', 5, NULL)"), PRISMA_NAMES, false),

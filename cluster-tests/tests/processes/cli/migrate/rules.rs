@@ -64,7 +64,7 @@ async fn a_condition_of_liquibase_that_holds_refuses_nothing() -> Result<()> {
         ensure!(migrate(name, condition)?.stderr.is_empty(), "{condition}");
         assert_eq!(integer(cluster, name, TRACE).await?, 12);
     }
-    for condition in ["dbms:h2", "dbms:!sqlite", "ignore:true", &check(0)] {
+    for condition in ["dbms:h2", "dbms:!sqlite", "ignore:true", "context:@test", &check(0)] {
         refused(&migrate("m_liquibase", condition)?, "condition of Liquibase")?;
     }
     warned(&migrate("m_liquibase", "context:prod")?, "whatever its context and labels are")

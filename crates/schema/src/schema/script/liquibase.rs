@@ -76,6 +76,10 @@ fn condition(comment: &str) -> Option<Condition> {
         match attribute {
             ("dbms", list) if !includes_sqlite(list) => return Some(Condition::Fails),
             ("ignore" | "runalways", "true") => return Some(Condition::Fails),
+            // Such a changeset runs only if the caller of Liquibase asks for it.
+            ("context" | "contextfilter" | "labels", names) if names.starts_with('@') => {
+                return Some(Condition::Fails);
+            }
             ("context" | "contextfilter" | "labels", _) => found = Some(Condition::Context),
             _ => {}
         }

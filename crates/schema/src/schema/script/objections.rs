@@ -60,7 +60,7 @@ impl Script<'_> {
         let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
         if liquibase::is_changelog(text) && lexer::tokens(text).any(|token| token.contains("${")) {
             let cure = if self.is_migration { "pass --placeholder" } else { "write its value" };
-            self.object(format!("a property of Liquibase, ${{name}}, would stay text: {cure}"))?;
+            self.object(format!("a property of Liquibase would stay text: {cure}"))?;
         }
         if comments().any(|comment| comment.contains("atlas:txtar")) {
             self.object(
