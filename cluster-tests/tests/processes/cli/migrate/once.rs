@@ -16,10 +16,10 @@ const ATLAS: &str = "CREATE TABLE revisions(version, type, applied, total, opera
 
 /// Each tool's history, and the statement by which it records the version `#`.
 const HISTORIES: [(&str, &str); 4] = [
-    (ATLAS, "INSERT INTO revisions VALUES ('#', 2, 1, 1, '');"),
     (GOOSE, "INSERT INTO goose_db_version(version_id, is_applied) VALUES (#, 1);"),
     (MIGRATE, "DELETE FROM schema_migrations; INSERT INTO schema_migrations VALUES (#, 0);"),
     (DBMATE, "INSERT INTO schema_migrations VALUES ('#');"),
+    (ATLAS, "INSERT INTO revisions VALUES ('#', 2, 1, 1, '');"),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
