@@ -52,7 +52,8 @@ fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
     match action {
         AuthAction::Unknown { code, .. } => Verdict::Deny(format!("action {code}")),
         AuthAction::Attach { filename: "" | ":memory:" } => Verdict::Own { keeps: true },
-        AuthAction::Attach { filename } => Verdict::Deny(format!("ATTACH '{filename}'")),
+        // The reason is logged, and a file's name may hold a key. VACUUM INTO attaches its target.
+        AuthAction::Attach { .. } => Verdict::Deny("ATTACH or VACUUM INTO a file".to_owned()),
         AuthAction::Detach { .. } => Verdict::Own { keeps: true },
         AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => {
             Verdict::Own { keeps: false }

@@ -52,6 +52,16 @@ fn the_services_share_no_tag() {
     assert_eq!(lines().find(|line| line.starts_with("image:")), None);
 }
 
+#[test]
+fn the_secrets_of_the_manual_reach_no_build_and_no_commit() {
+    let of_builds = include_str!("../../../../.dockerignore");
+    let of_commits = include_str!("../../../../.gitignore");
+    for file in ["secret", "*.token", "s3.env"] {
+        assert!(of_builds.lines().any(|line| line == file), "{file}");
+        assert!(of_commits.lines().any(|line| line == format!("/{file}")), "{file}");
+    }
+}
+
 /// The image of 0.1 had `sh`. Its target must not be the last one, which is the default.
 #[test]
 fn one_target_adds_a_shell() {

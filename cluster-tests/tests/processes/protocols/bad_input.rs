@@ -358,13 +358,13 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
         // SQLite treats a byte order mark as a blank.
         ("\u{feff}PRAGMA writable_schema = ON", "PRAGMA writable_schema"),
         (" ;\u{feff}\u{feff}PRAGMA \u{feff}writable_schema = 1", "PRAGMA writable_schema"),
-        ("\u{feff}ATTACH 'refused-attached.db' AS x", "ATTACH 'refused-attached.db'"),
-        ("ATTACH 'refused-attached.db' AS x", "ATTACH 'refused-attached.db'"),
-        ("ATTACH 'file:refused-attached.db?vfs=unix' AS x", "ATTACH 'file:"),
+        ("\u{feff}ATTACH 'refused-attached.db' AS x", "ATTACH or VACUUM INTO a file"),
+        ("ATTACH 'refused-attached.db' AS x", "ATTACH or VACUUM INTO a file"),
+        ("ATTACH 'file:refused-attached.db?vfs=unix' AS x", "ATTACH or VACUUM INTO a file"),
         ("ATTACH 'refused-' || 'attached.db' AS x", "action 24"),
         ("ATTACH (SELECT 'refused-attached.db') AS x", "action 24"),
-        ("VACUUM INTO 'refused-vacuumed.db'", "ATTACH 'refused-vacuumed.db'"),
-        ("VACUUM INTO 'refused-' || 'vacuumed.db'", "ATTACH 'refused-vacuumed.db'"),
+        ("VACUUM INTO 'refused-vacuumed.db'", "ATTACH or VACUUM INTO a file"),
+        ("VACUUM INTO 'refused-' || 'vacuumed.db'", "ATTACH or VACUUM INTO a file"),
         ("SELECT load_extension('refused.so')", "function load_extension"),
         ("INSERT INTO t VALUES(load_extension('refused.so'))", "function load_extension"),
     ] {
