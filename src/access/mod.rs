@@ -44,6 +44,7 @@ pub(crate) use accounts::Accounts;
 pub(crate) use caller::Caller;
 pub(crate) use manage::{TokenScope, UserChange};
 pub(crate) use rules::{Denied, Need, Rules};
+pub(crate) use tables::ALL;
 
 /// Longest time between two looks at the node's own database.
 const LOOK: Duration = Duration::from_millis(200);

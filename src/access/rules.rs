@@ -178,10 +178,6 @@ impl Rules {
         }
     }
 
-    pub(crate) fn has_role_on_set(&self, caller: &Caller) -> bool {
-        self.identify(caller).is_ok_and(|(_, user, _)| user.has_role_on_set())
-    }
-
     /// Returns the user of a caller. Callers that are no user share the empty name.
     pub(crate) fn user_of(&self, caller: &Caller) -> &str {
         self.identify(caller).map_or("", |(name, ..)| name)

@@ -18,7 +18,7 @@ use quire_base::{DatabaseName, DatabaseSet, NodeId, Permission};
 use quire_store::pages::Store;
 
 /// Name in a grant that stands for all databases, and for the cluster itself.
-pub(super) const ALL: &str = "*";
+pub(crate) const ALL: &str = "*";
 
 const TABLES: [&str; 7] = [
     "settings(key TEXT PRIMARY KEY, value)",
@@ -149,10 +149,6 @@ pub(super) struct Token {
 }
 
 impl User {
-    pub(super) fn has_role_on_set(&self) -> bool {
-        !self.on_sets.is_empty()
-    }
-
     /// Returns the highest role on a database, or with [`ALL`] on the cluster.
     pub(super) fn role_on(&self, database: &str) -> Option<Permission> {
         // A client may send a set as the name of a database.

@@ -103,7 +103,7 @@ impl Concerns {
         self.0.lock().values().filter(|it| !it.is_unhealthy).map(|it| it.text.clone()).collect()
     }
 
-    /// Like [`Concerns::warnings`], for a tenant. It must not learn the names of the others.
+    /// Like [`Concerns::warnings`], for a caller that may not read all databases.
     pub(crate) fn warnings_without_names(&self) -> Vec<String> {
         let all = self.0.lock();
         let warnings = all.iter().filter(|(_, it)| !it.is_unhealthy);

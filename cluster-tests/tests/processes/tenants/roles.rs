@@ -41,10 +41,12 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
         &secure.cluster,
         &format!("archive on --all {}", secure.file("archive")),
     )?)?;
-    for (caller, sees_shop) in [(&mut admin, true), (&mut app, false)] {
+    let mut reader = secure.http(1, &secure.user("reader", json!({ "t_1": "read" })).await?)?;
+    for (caller, sees_shop) in [(&mut admin, true), (&mut app, false), (&mut reader, false)] {
         let metrics = caller.send("GET /metrics", "").await?.text();
         ensure!(metrics.contains("database=\"t_1\""), "{metrics}");
         assert_eq!(metrics.contains("database=\"shop\""), sees_shop);
+        assert_eq!(metrics.contains("database=\"other\""), !sees_shop);
     }
 
     // The place is gone, so each archive fails. Only an admin learns whose.
@@ -55,8 +57,10 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
         Ok(warnings.contains("the archive of shop").then_some(()))
     })
     .await?;
-    let warnings = &app.ok("GET /cluster", "").await?["warnings"];
-    assert_eq!(*warnings, json!(["an archive fails, lags or has a gap"]));
+    for caller in [&mut app, &mut reader] {
+        let warnings = &caller.ok("GET /cluster", "").await?["warnings"];
+        assert_eq!(*warnings, json!(["an archive fails, lags or has a gap"]));
+    }
     std::fs::rename(secure.file("away"), secure.file("archive"))?;
 
     // The role stays with the prefix. An operator is told who gains access.

@@ -4,7 +4,9 @@
 //! the database sees it.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
+use super::state::label_of;
 use crate::access::Need;
 use crate::member::events::lags::Report;
 use crate::metrics::{Gauge, Series, series};
@@ -21,13 +23,13 @@ struct Sample<'a> {
     value: u64,
 }
 
-/// Sets the gauges for the databases whose names `shows` allows.
-pub(super) fn set(client: &Client, report: &Report, shows: impl Fn(&str) -> bool) {
+pub(super) fn set(client: &Client, report: &Report) {
     let mut lags = Vec::new();
     let mut without_lag = Vec::new();
-    for (database, summary) in report.databases.iter().filter(|(name, _)| shows(name.as_str())) {
-        let database = database.as_str();
-        if client.has(Need::On(database, Permission::Read)) {
+    for (database, summary) in &report.databases {
+        let may_read = client.has(Need::On(database.as_str(), Permission::Read));
+        let database = label_of(client, database.as_str());
+        if may_read {
             for (name, lag) in &summary.lags {
                 lags.push(Sample { database, label: name, value: *lag });
             }
@@ -51,7 +53,10 @@ pub(super) fn set(client: &Client, report: &Report, shows: impl Fn(&str) -> bool
 
 fn set_first(gauges: &Series<Gauge>, label: &'static str, samples: &[Sample<'_>]) {
     gauges.clear();
-    for sample in samples.iter().take(SERIES_MAX) {
+    // Databases that share a label show the value of the first.
+    let mut seen = BTreeSet::new();
+    let firsts = samples.iter().filter(|sample| seen.insert((sample.database, sample.label)));
+    for sample in firsts.take(SERIES_MAX) {
         // The encoder writes a label as it is.
         let text = sample.label.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
         series(gauges, &[("database", sample.database), (label, &text)]).set(sample.value as f64);

@@ -11,7 +11,7 @@ use axum::extract::State;
 use hyper::http::{StatusCode, Uri};
 use serde_json::json;
 
-use crate::access::Need;
+use crate::access::{ALL, Need};
 use crate::backup::{history, schedule};
 use crate::member::{Concern, Member};
 use crate::metrics::{Gauge, Series, series};
@@ -22,14 +22,23 @@ use crate::server::http::problem::{Answer, JSON, json, typed};
 use crate::server::http::relay::forward;
 use crate::server::http::request::{Arrival, HttpRequest};
 use crate::server::net::accepted::Origin;
-use quire_base::{NodeId, Permission, ReadLevel, address};
+use quire_base::{DatabaseName, NodeId, Permission, ReadLevel, address};
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// Number of databases that have a series of their own. The others share the label `other`.
+/// Number of databases that have a series of their own. The others share the label [`OTHER`].
 const DATABASE_SERIES_MAX: usize = 100;
+
+/// Label of the series that has the worst value of all databases without one of their own.
+const OTHER: &str = "other";
+
+/// Returns the label of a database for `client`, who learns only the names that it may read.
+pub(super) fn label_of<'a>(client: &Client, database: &'a str) -> &'a str {
+    let is_own = database == DatabaseName::system().as_str();
+    if is_own || client.has(Need::On(database, Permission::Read)) { database } else { OTHER }
+}
 
 pub(super) async fn ok() -> Answer {
     Ok(typed("text/plain", "ok\n"))
@@ -110,10 +119,9 @@ pub(super) async fn cluster(call: HttpRequest) -> Answer {
 
 fn describe_cluster(client: &Client) -> serde_json::Value {
     let context = &*client.context;
-    let is_tenant =
-        context.access.rules().has_role_on_set(&client.caller) && !client.has(Need::ADMIN);
+    let sees_all = client.has(Need::On(ALL, Permission::Read));
     let concerns = context.member.concerns();
-    let warnings = if is_tenant { concerns.warnings_without_names() } else { concerns.warnings() };
+    let warnings = if sees_all { concerns.warnings() } else { concerns.warnings_without_names() };
 
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
     let silences = context.member.core().silences();
@@ -160,14 +168,10 @@ pub(super) async fn metrics(call: HttpRequest) -> Answer {
 async fn scrape(call: &HttpRequest) -> Answer {
     let client = &call.client;
     let context = &*client.context;
-    // The name of a tenant is none of another tenant's business.
-    let has_set = context.access.rules().has_role_on_set(&client.caller);
-    let shows = |database: &str| !has_set || client.has(Need::On(database, Permission::Read));
 
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
-    let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(context));
-    let mut backups = backups.await.unwrap_or_default();
-    backups.retain(|database, _| shows(database));
+    let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(client));
+    let backups = backups.await.unwrap_or_default();
     let lags = call.event_lags().lock().await.refresh(&context.member).await;
     // One scrape at a time: each clears and fills the series of gauges.
     static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
@@ -179,8 +183,8 @@ async fn scrape(call: &HttpRequest) -> Answer {
     set_all(&metrics.backup_due_timestamp_seconds, "database", due);
     set_consensus(context);
     set_node(context);
-    set_archives(context.member.as_ref(), shows);
-    super::event_metrics::set(client, &lags, shows);
+    set_archives(client);
+    super::event_metrics::set(client, &lags);
     Ok(typed(OPENMETRICS, metrics.text()))
 }
 
@@ -243,17 +247,19 @@ fn set_node(context: &ConnectionContext) {
     set_all(&metrics.tls_certificate_expiry_seconds, "use", expiries);
 }
 
-fn set_archives(member: &Member, shows: impl Fn(&str) -> bool) {
+fn set_archives(client: &Client) {
+    let member = client.member();
     let mut archives = history::status::all(member);
-    archives.retain(|it| !it.is_dropped && shows(&it.database));
+    archives.retain(|it| !it.is_dropped);
 
     // A database may have several archives. A sound one must not hide another.
     let mut lags = BTreeMap::<&str, f64>::new();
     let mut gaps = BTreeMap::<&str, f64>::new();
     for archive in &archives {
-        let lag = lags.entry(&archive.database).or_default();
+        let label = label_of(client, &archive.database);
+        let lag = lags.entry(label).or_default();
         *lag = lag.max(archive.unexpected_lag_seconds());
-        *gaps.entry(&archive.database).or_default() += archive.gaps.len() as f64;
+        *gaps.entry(label).or_default() += archive.gaps.len() as f64;
     }
     set_all(&member.metrics().archive_lag_seconds, "database", lags);
     set_all(&member.metrics().archive_gaps, "database", gaps);
@@ -265,12 +271,13 @@ struct BackupTimes {
     due: f64,
 }
 
-async fn last_backups(context: &ConnectionContext) -> BTreeMap<String, BackupTimes> {
+async fn last_backups(client: &Client) -> BTreeMap<String, BackupTimes> {
     let mut all = BTreeMap::new();
-    for status in schedule::read(&context.member, ReadLevel::Local).await.unwrap_or_default() {
+    for status in schedule::read(client.member(), ReadLevel::Local).await.unwrap_or_default() {
         let name = status.schedule.database.to_string();
-        let has_room = all.len() < DATABASE_SERIES_MAX || all.contains_key(&name);
-        let label = if has_room { name } else { "other".to_owned() };
+        let name = label_of(client, &name);
+        let has_room = all.len() < DATABASE_SERIES_MAX || all.contains_key(name);
+        let label = if has_room { name } else { OTHER }.to_owned();
 
         let succeeded = status.succeeded_ms as f64 / 1000.0;
         let due = succeeded + status.schedule.every_ms as f64 / 1000.0;
