@@ -41,6 +41,15 @@ pub(crate) struct UserChange {
     pub roles: Option<BTreeMap<String, String>>,
 }
 
+/// What the caller of [`Access::put_user`] assumes about the user.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Expected {
+    Any,
+    /// It is new, or has these roles and this password already.
+    New,
+    Existing,
+}
+
 /// Limits of a new token. Without any, the token may do all that its user may do.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -70,7 +79,7 @@ impl TokenScope {
             }
             Some(_) => return None,
         };
-        Some(format!("{user} has {limit}: see `quire user add --role`"))
+        Some(format!("{user} has {limit}: see `quire user change --role`"))
     }
 }
 
@@ -223,7 +232,12 @@ impl Access {
     }
 
     /// Adds a user, or changes one.
-    pub(crate) async fn put_user(&self, name: &str, change: &UserChange) -> Result<(), Failure> {
+    pub(crate) async fn put_user(
+        &self,
+        name: &str,
+        change: &UserChange,
+        expected: Expected,
+    ) -> Result<(), Failure> {
         check_user_name(name)?;
         if let Some(roles) = &change.roles {
             self.check_sets_known(roles.keys()).await?;
@@ -245,15 +259,31 @@ impl Access {
             let row = [hash.ok_or(Failure::NotLeader)?.into(), name.into()];
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
+        let has_password = match &change.password {
+            Some(password) if expected == Expected::New => self.has_password(name, password).await,
+            _ => true,
+        };
         self.change(|rules| {
-            // Otherwise a mistyped name would add a user, and no password would be removed.
-            if change.remove_password {
+            // Otherwise a mistyped name would add a user, and the meant one would stay as it is.
+            if change.remove_password || expected == Expected::Existing {
                 check_user(rules, name)?;
             }
             let tables = rules.tables();
             let present = tables.users.get(name);
             if present.is_none() {
                 check_count(tables.users.size() + 1, rows_max(&self.member), "users")?;
+            }
+            if let Some(present) = present.filter(|_| expected == Expected::New) {
+                let grants = present.grants.iter().map(|(on, role)| (on, role.name()));
+                let has_roles = |roles: &BTreeMap<String, String>| {
+                    grants.eq(roles.iter().map(|(on, role)| (on, role.as_str())))
+                };
+                if !has_password || !change.roles.as_ref().is_none_or(has_roles) {
+                    return Err(Failure::Refused(format!(
+                        "the user {name} exists, with other roles or another password: to change \
+                         that user, run `quire user change {name}`"
+                    )));
+                }
             }
             let Some(roles) = &change.roles else { return Ok(statements) };
             let replaced = present.map_or(0, |user| user.grants.len());

@@ -42,7 +42,7 @@ use quire_disk::Disk;
 
 pub(crate) use accounts::Accounts;
 pub(crate) use caller::Caller;
-pub(crate) use manage::{TokenScope, UserChange};
+pub(crate) use manage::{Expected, TokenScope, UserChange};
 pub(crate) use rules::{Denied, Need, Rules};
 pub(crate) use tables::ALL;
 

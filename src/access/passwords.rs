@@ -132,6 +132,17 @@ impl Access {
         true
     }
 
+    /// True if `user` has exactly this password. The caller is an admin, so guesses need no brake.
+    pub(super) async fn has_password(&self, user: &str, password: &str) -> bool {
+        let stored = self.rules().tables().users.get(user).and_then(|it| it.password.clone());
+        let (stored, password) = (stored.unwrap_or_default(), password.to_owned());
+        let verify = move || {
+            let fits = |hash| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
+            PasswordHash::new(&stored).is_ok_and(fits)
+        };
+        self.passwords.slowly(self.member.env().executor, verify).await == Some(true)
+    }
+
     async fn wait_for_turn(&self, from: Option<IpAddr>) -> Option<OwnedMutexGuard<()>> {
         let queue = self.passwords.queue(from);
         if let Ok(turn) = queue.clone().try_lock_owned() {

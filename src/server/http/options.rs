@@ -141,7 +141,7 @@ pub(super) const OF_SQL: Options = Options { known: &[], rules: &[TRIAL, KEY, PA
 pub(super) const OF_QUERY: Options = Options { known: &[], rules: &[CHECKED, TRIAL, KEY, PAST] };
 pub(super) const OF_SQL_ON_MAIN: Options =
     Options { known: &[], rules: &[TRIAL, KEY, PAST, DATABASE] };
-pub(super) const OF_USER: Options = Options { known: &[], rules: &[TRIAL, USER] };
+pub(super) const OF_USER: Options = Options { known: &["add", "change"], rules: &[TRIAL, USER] };
 pub(super) const OF_TOKEN: Options = Options { known: &[], rules: &[TRIAL, TOKEN] };
 pub(super) const OF_ARCHIVES: Options =
     Options { known: &["keep_history"], rules: &[TRIAL, DATABASE, ARCHIVED] };

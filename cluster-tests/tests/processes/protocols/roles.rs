@@ -588,3 +588,26 @@ async fn an_open_cluster_is_closed_by_one_command() -> Result<()> {
     control(cluster.dir(1), "access off")?;
     Http::plain(cluster.address(1)).rows("shop", "SELECT 1").await.map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namesake_is_not_promoted() -> Result<()> {
+    let secure = Secure::start(Options::new(1)).await?;
+    let run = |command: &str| control(secure.cluster.dir(1), command);
+    let [own, other] = ["own", "other"].map(|name| secure.file(name));
+    std::fs::write(&own, "correct horse")?;
+    std::fs::write(&other, "battery staple")?;
+    for _ in 0..2 {
+        run(&format!("user add ada --role shop=read --password-file {own}"))?;
+    }
+    let mut ada = secure.http(1, run("user token ada")?.trim())?;
+
+    for flags in ["--role admin", &format!("--role shop=read --password-file {other}")] {
+        let refusal = format!("{:#}", run(&format!("user add ada {flags}")).unwrap_err());
+        ensure!(refusal.contains("quire user change ada"), "{refusal}");
+    }
+    ensure!(run("user change eve --role admin").is_err());
+    ada.send("GET /users", "").await?.refuses(403, "FORBIDDEN")?;
+
+    run("user change ada --role admin")?;
+    ada.ok("GET /users", "").await.map(drop)
+}

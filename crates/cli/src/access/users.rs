@@ -45,24 +45,29 @@ impl<C: Subcommand> AdminArgs<C> {
     }
 }
 
+#[derive(Clone, Debug, Args)]
+pub struct UserArgs {
+    /// Name of the user
+    #[arg(value_parser = user_name)]
+    name: String,
+    /// A role (read, write, schema, admin) on all databases, or DATABASE=ROLE, also for a set such
+    /// as 't_*=write'; may be repeated
+    #[arg(long, value_name = "[DATABASE=]ROLE", value_parser = grant)]
+    role: Vec<(String, Permission)>,
+    /// File with a password for HTTP Basic
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// Remove the user's password; its tokens stay valid
+    #[arg(long, conflicts_with = "password_file")]
+    remove_password: bool,
+}
+
 #[derive(Clone, Debug, Subcommand)]
 pub enum UserCommand {
-    /// Add a user, or change its roles or password
-    Add {
-        /// Name of the user
-        #[arg(value_parser = user_name)]
-        name: String,
-        /// A role (read, write, schema, admin) on all databases, or DATABASE=ROLE, also for a set such
-        /// as 't_*=write'; may be repeated; replaces all earlier roles
-        #[arg(long, value_name = "[DATABASE=]ROLE", value_parser = grant)]
-        role: Vec<(String, Permission)>,
-        /// File with a password for HTTP Basic
-        #[arg(long, value_name = "FILE")]
-        password_file: Option<PathBuf>,
-        /// Remove the user's password; its tokens stay valid
-        #[arg(long, conflicts_with = "password_file")]
-        remove_password: bool,
-    },
+    /// Add a user
+    Add(UserArgs),
+    /// Replace a user's password, or all its roles; its tokens get those roles
+    Change(UserArgs),
     /// List the users with their roles and tokens
     List {
         /// Print a row for each token instead
@@ -155,19 +160,8 @@ fn grant(text: &str) -> Result<(String, Permission), &'static str> {
 
 pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts) -> Result<()> {
     match command {
-        UserCommand::Add { name, role, password_file, remove_password } => {
-            let password = password_file.as_deref().map(read_password).transpose()?;
-            let roles: Map<_, _> =
-                role.iter().map(|(on, role)| (on.clone(), role.name().into())).collect();
-            let change = json!({
-                "password": password,
-                "remove_password": remove_password,
-                "roles": (!roles.is_empty()).then_some(roles),
-            });
-            let saved = api.call(Method::PUT, &format!("/users/{name}"), change).await;
-            saved.map_err(|error| explain_refused_set(error, role))?;
-            say(format_args!("{name}: saved"));
-        }
+        UserCommand::Add(args) => save(api, args, "add").await?,
+        UserCommand::Change(args) => save(api, args, "change").await?,
         UserCommand::List { tokens: true, mode } => {
             list_tokens(&api.get_as("/users").await?, *mode)?;
         }
@@ -197,6 +191,22 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             saved::import(api, file, !no_schedules, check).await?
         }
     }
+    Ok(())
+}
+
+/// `action` is the route's option that says whether the user must exist.
+async fn save(api: &Api, args: &UserArgs, action: &str) -> Result<()> {
+    let UserArgs { name, role, password_file, remove_password } = args;
+    let password = password_file.as_deref().map(read_password).transpose()?;
+    let roles: Map<_, _> = role.iter().map(|(on, role)| (on.clone(), role.name().into())).collect();
+    let change = json!({
+        "password": password,
+        "remove_password": remove_password,
+        "roles": (!roles.is_empty()).then_some(roles),
+    });
+    let saved = api.call(Method::PUT, &format!("/users/{name}?{action}"), change).await;
+    saved.map_err(|error| explain_refused_set(error, role))?;
+    say(format_args!("{name}: saved"));
     Ok(())
 }
 

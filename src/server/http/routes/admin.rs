@@ -4,7 +4,7 @@ use hyper::http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::access::{Accounts, Need, PEERS_UNCHECKED, TokenScope, UserChange};
+use crate::access::{Accounts, Expected, Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::backup::schedule;
 use crate::member::{Failure, losses};
 use crate::server::admin::{Operation, databases};
@@ -147,7 +147,12 @@ pub(super) async fn put_user(Variables(name): Variables<String>, call: HttpReque
     let change: UserChange = call.read_json().await?;
     let roles = change.roles.as_ref().map(|roles| format!(" with the roles {roles:?}"));
     let line = format!("add or change the user {name}{}", roles.unwrap_or_default());
-    act(&call, line, || call.context().access.put_user(&name, &change)).await
+    let expected = match (call.flag("add")?, call.flag("change")?) {
+        (true, false) => Expected::New,
+        (false, true) => Expected::Existing,
+        _ => Expected::Any,
+    };
+    act(&call, line, || call.context().access.put_user(&name, &change, expected)).await
 }
 
 pub(super) async fn remove_user(Variables(name): Variables<String>, call: HttpRequest) -> Answer {
