@@ -130,6 +130,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
     member.confirm_by_quorum().await?;
     // The test comes first, because it makes the directory that a link or `..` may lead to.
     test_destination(member, &destination::plain(to)).await?;
+    test_sharing(member, &destination::plain(to)).await?;
     let schedules = list(member).await?;
     let count = schedules.len();
     let here = find_at(schedules, to).await;
@@ -183,19 +184,6 @@ pub(super) async fn test_sharing(member: &Arc<Member>, to: &str) -> Result<(), F
     let seen = probe_everywhere(member, &probe).await;
     let removed = witness.remove().await.map_err(refused);
     seen.and(removed)
-}
-
-/// Returns a warning if the members may not share the destination of a schedule. That is no
-/// refusal, because an operator may collect the backups from all members.
-pub(crate) async fn warn_of_unshared(
-    member: &Arc<Member>,
-    to: &str,
-) -> Result<Option<String>, Failure> {
-    let Some(schedule) = find_at(list(member).await?, to).await.into_iter().next() else {
-        return Err(Failure::Refused(format!("there is no schedule to {to}")));
-    };
-    let tested = test_sharing(member, &schedule.destination.to_string()).await;
-    Ok(tested.err().map(|why| why.to_string()))
 }
 
 async fn probe_everywhere(member: &Arc<Member>, probe: &Job) -> Result<(), Failure> {

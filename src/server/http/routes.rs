@@ -103,7 +103,6 @@ fn of_cluster() -> Rows {
         ),
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),
         ("/schedules", vec![get(admin::list_schedules)]),
-        ("/schedules/check", vec![post(admin::check_schedule)]),
         ("/invitations", vec![post(admin::invite)]),
         ("/members", vec![get(members::list)]),
         ("/members/{id}/sessions/{session}", vec![delete(sessions::end)]),

@@ -388,7 +388,7 @@ async fn off_and_on_makes_a_backup_and_only_a_flag_changes_the_kept_time() -> Re
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_database_expires() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
-    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "1s"])?;
+    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "1s", "--yes"])?;
     refused_at_last(
         &cluster.quire(&["archive", "on", "shop", &cluster.scratch("other")])?,
         "turn that off first",

@@ -247,7 +247,6 @@ async fn schedule(
             let every = quire_config::duration::in_words(*every);
             say("scheduled: `quire backup schedule list` shows the results");
             note(format_args!("the time between two backups is {every}"));
-            warn_of_unshared(&cluster.api(), to).await;
         }
         ScheduleCommand::Remove(_) => {
             client.remove_schedule(database, to).await.map_err(explain)?;
@@ -267,16 +266,6 @@ async fn schedule(
         }
     }
     Ok(())
-}
-
-/// The schedule exists already, so a leader that cannot make this check is no error.
-async fn warn_of_unshared(api: &Api, to: &str) {
-    let checked = api.call(Method::POST, "/schedules/check", json!({ "destination": to })).await;
-    if let Some(why) = checked.unwrap_or_default()["warning"].as_str() {
-        note(format_args!(
-            "warning: {why}. Otherwise each member has only the backups that it made"
-        ));
-    }
 }
 
 fn schedule_row(status: &ScheduleStatus) -> [Value; 7] {

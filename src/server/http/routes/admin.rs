@@ -52,21 +52,6 @@ pub(super) async fn list_schedules(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn check_schedule(call: HttpRequest) -> Answer {
-    #[derive(Deserialize)]
-    #[serde(deny_unknown_fields)]
-    struct Check {
-        destination: String,
-    }
-    call.client.require(Need::ADMIN).await?;
-    let Check { destination } = call.read_json().await?;
-    call.at_leader(|| async {
-        let warning = schedule::warn_of_unshared(call.member(), &destination).await?;
-        Ok(json(&json!({ "warning": warning })))
-    })
-    .await
-}
-
 /// Creates a database, unless it exists. So a client may repeat the request.
 pub(super) async fn create_database(call: HttpRequest) -> Answer {
     let name = call.database()?;

@@ -62,7 +62,7 @@ async fn wait_for_gap(cluster: &Cluster) -> Result<()> {
 async fn an_idle_archive_that_loses_its_files_shows_a_gap_and_gets_a_backup() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
     run(&cluster, &["sql", "shop", ROW])?;
-    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "8s"])?;
+    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "8s", "--yes"])?;
     run(&cluster, &["archive", "verify", "shop"])?;
     run(&cluster, &["archive", "status", "--strict"])?;
 

@@ -55,7 +55,7 @@ async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_was_off_is_not_shortened_silently() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
-    run(&cluster, &["archive", "on", "--all", &archive, "--keep", "1h"])?;
+    run(&cluster, &["archive", "on", "--all", &archive, "--keep", "1h", "--yes"])?;
     let keep_longer_and_turn_off = || {
         run(&cluster, &["archive", "on", "shop", &archive, "--keep", "2h"])?;
         run(&cluster, &["archive", "off", "shop"])
@@ -63,7 +63,7 @@ async fn an_archive_that_was_off_is_not_shortened_silently() -> Result<()> {
 
     for what in ["shop", "--all"] {
         keep_longer_and_turn_off()?;
-        let shorter = cluster.quire(&["archive", "on", what, &archive, "--keep", "1h"])?;
+        let shorter = cluster.quire(&["archive", "on", what, &archive, "--keep", "1h", "--yes"])?;
         warned(&shorter, "from 2 hours to 1 hour")?;
         assert_eq!(archived(&cluster).await?[1], "shop 3600");
     }
@@ -211,7 +211,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     warned(&history, "the newest commits may be missing")?;
     ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the place");
 
-    let shorter = cluster.quire(&["archive", "on", "shop", PLACE, "--keep", "1s"])?;
+    let shorter = cluster.quire(&["archive", "on", "shop", PLACE, "--keep", "1s", "--yes"])?;
     warned(&shorter, "the archive fails")?;
     wait_for("the expiry", async || Ok((!store.keys().contains(&first_backup)).then_some(())))
         .await?;
@@ -225,7 +225,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
 /// A user may mean months by `--keep 6m`. That would remove the history at once.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "script", ignore = "needs script")]
-async fn a_shorter_time_is_a_question_at_a_terminal_and_else_a_warning() -> Result<()> {
+async fn a_shorter_time_is_a_question_at_a_terminal_and_else_needs_a_flag() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
     let at_terminal = |arguments: &str, answer: &str| {
         let (quire, servers) = (program()?.display(), cluster.servers());
@@ -247,7 +247,10 @@ async fn a_shorter_time_is_a_question_at_a_terminal_and_else_a_warning() -> Resu
     let (is_done, shown) = at_terminal("shop --keep 5m --yes", "")?;
     ensure!(is_done && !shown.contains("Go on?"), "{shown}");
 
-    let scripted = cluster.quire(&["archive", "on", "shop", &archive, "--keep", "90s"])?;
+    let shorter = ["archive", "on", "shop", &archive, "--keep", "90s", "--yes"];
+    refused_at_last(&cluster.quire(&shorter[..6])?, "confirm it with --yes")?;
+    assert_eq!(archived(&cluster).await?, ["_quire 300", "shop 300"]);
+    let scripted = cluster.quire(&shorter)?;
     warned(&scripted, "from 5 minutes to 1 minute 30 seconds")?;
     ensure!(printed(&scripted)?.contains("for 1m 30s (1 minute 30 seconds)"));
     assert_eq!(archived(&cluster).await?, ["_quire 90", "shop 90"]);

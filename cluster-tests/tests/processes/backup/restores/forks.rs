@@ -115,7 +115,7 @@ async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
     let staging = start_copy(&mut production).await?;
     let before = files(&place)?;
 
-    run(&staging, &format!("archive on --all {place} --keep 1s"))?;
+    run(&staging, &format!("archive on --all {place} --keep 1s --yes"))?;
     // Each look renews the backup, and then removes what has expired.
     wait_for("several looks", async || {
         let mut new = files(&place)?;

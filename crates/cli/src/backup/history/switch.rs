@@ -58,10 +58,12 @@ fn warn(answer: &Json) {
     }
 }
 
-/// Asks at a terminal. A script gets a warning, because it was written when nothing asked.
+/// Asks at a terminal. A script must have said `--yes`.
 fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
+    let can_ask = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+    ensure!(is_confirmed || can_ask, "nothing was changed, because {loss}: confirm it with --yes");
     note(format_args!("warning: {loss}"));
-    if is_confirmed || !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
+    if is_confirmed {
         return Ok(());
     }
     write!(std::io::stderr(), "Go on? [y/N] ")?;
