@@ -86,6 +86,9 @@ impl From<NodeError> for CommandError {
 }
 
 pub fn main() -> ExitCode {
+    if let Err(error) = quire_cli::signals::add_default_actions() {
+        return finish(Err(anyhow::anyhow!("cannot wait for signals: {error}").into()));
+    }
     let matches = command().try_get_matches();
     match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => finish(run(cli)),

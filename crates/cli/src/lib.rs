@@ -28,6 +28,7 @@ mod piped;
 pub mod process;
 pub mod run;
 mod scratch;
+pub mod signals;
 pub mod sql;
 
 use std::process::ExitCode;

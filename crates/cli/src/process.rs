@@ -7,7 +7,7 @@ use anyhow::Result;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use indicatif::{ProgressBar, ProgressStyle};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 use crate::output::escape::{self, one_line};
 use quire_config::ConfigError;
@@ -97,8 +97,8 @@ type Interruption = Shared<BoxFuture<'static, &'static str>>;
 static REMEMBERED: OnceLock<Interruption> = OnceLock::new();
 
 fn next_interruption() -> Result<Interruption> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = crate::signals::listen(SignalKind::terminate())?;
+    let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
     let first = async move {
         tokio::select! {
             _ = terminate.recv() => "terminated",

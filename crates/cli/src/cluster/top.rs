@@ -15,7 +15,7 @@ use clap::Args;
 use futures::future::join_all;
 use hyper::Method;
 use rustix::termios::{self, LocalModes, OptionalActions, Termios};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 use crate::output::table::{Mode, Output};
 use quire_client::{Client, Options, Value};
@@ -67,8 +67,8 @@ pub(crate) async fn run(args: &TopArgs) -> Result<()> {
         return show(args, false).await;
     }
     // Signals are caught, so that the terminal gets its settings back.
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
+    let mut terminate = crate::signals::listen(SignalKind::terminate())?;
     let keyboard = Keyboard::take();
     tokio::select! {
         shown = show(args, true) => shown,

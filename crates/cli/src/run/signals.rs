@@ -5,7 +5,7 @@ use std::os::fd::AsFd;
 use anyhow::anyhow;
 use tokio::io::AsyncReadExt;
 use tokio::net::unix::pipe;
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind};
 
 use crate::process::CommandError;
 
@@ -75,7 +75,8 @@ impl StopSignals {
 }
 
 pub fn on(kind: SignalKind) -> Result<Signal, CommandError> {
-    signal(kind).map_err(|error| CommandError::from(anyhow!("cannot wait for signals: {error}")))
+    crate::signals::listen(kind)
+        .map_err(|error| CommandError::from(anyhow!("cannot wait for signals: {error}")))
 }
 
 async fn end_of(pipe: &mut pipe::Receiver) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
 use reedline::Signal;
+use tokio::signal::unix::SignalKind;
 
 use crate::data::database::is_missing_database;
 use crate::output::escape;
@@ -47,9 +48,10 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
             Err(error) => bail!("cannot read a line: {error}"),
         };
         let open = shell.session.in_transaction();
+        let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
         let result = tokio::select! {
             result = shell.script(&text) => Some(result),
-            _ = tokio::signal::ctrl_c() => None,
+            _ = interrupt.recv() => None,
         };
         match result {
             Some(Ok(())) => {}
