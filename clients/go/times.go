@@ -78,9 +78,10 @@ func (c *connector) checkStoredTimes(ctx context.Context) error {
 		var found [][]driver.Value
 		if found, err = other.queryAll(ctx, strings.Join(samples, " UNION ALL ")); len(found) > 0 {
 			return fmt.Errorf("quire: the column %v holds times with an offset, such as %q, which "+
-				"a time in UTC would compare wrongly with: if this driver has never written to the "+
-				"database, add times=offset to the connection string; otherwise convert those "+
-				"times, as the driver's README shows", found[0][0], found[0][1])
+				"a time in UTC would compare wrongly with: if only mattn/go-sqlite3 has written to "+
+				"the database, add times=offset to the connection string; otherwise convert those "+
+				"times, as the driver's README shows, or add times=utc if no query compares them",
+				found[0][0], found[0][1])
 		}
 	}
 	if now := time.Now(); err == nil {

@@ -192,11 +192,11 @@ const SHAPES: [Shape; 17] = [
     Shape {
         tool: "Liquibase",
         name: Name::Any,
-        columns: "filename orderexecuted exectype",
+        columns: "id author filename orderexecuted",
         key: Key::Guess,
-        proof: Proof::Nothing,
-        query: "SELECT substr(filename, length(rtrim(filename, replace(filename, '/', ''))) + 1), \
-                'applied', '' FROM {} GROUP BY filename ORDER BY min(orderexecuted)",
+        proof: Proof::Liquibase,
+        query: "SELECT filename, 'applied', group_concat(author || ':' || id, char(10)) FROM {} \
+                GROUP BY filename ORDER BY min(orderexecuted)",
     },
     // Rails and many programs of their own have this table too. Under another name, such a column
     // often counts the migrations of a library.

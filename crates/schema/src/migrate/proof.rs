@@ -17,13 +17,15 @@ pub(super) enum Proof {
     Prisma,
     Drizzle,
     Quire,
+    /// The changesets that have run, one on each line.
+    Liquibase,
 }
 
 impl Proof {
     /// True when `row` shows that the tool has applied something else than the file `path`.
     pub(super) fn refutes(self, row: &Row, path: &str, text: &str) -> bool {
         match self {
-            Proof::Nothing | Proof::Drizzle => false,
+            Proof::Nothing | Proof::Drizzle | Proof::Liquibase => false,
             Proof::Name | Proof::Prisma => description(&row.version) != description(path),
             _ if row.checksum.is_empty() => false,
             Proof::Flyway => row.checksum != flyway_checksum(text),
@@ -40,7 +42,7 @@ impl Proof {
             Proof::Nothing | Proof::Name => has_name,
             Proof::Prisma => has_name || has_checksum::<Sha256>(text, &row.checksum),
             // Its rows have no number. They find their file by the journal or by the checksum.
-            Proof::Drizzle => true,
+            Proof::Drizzle | Proof::Liquibase => true,
             Proof::Flyway | Proof::Sqlx | Proof::Quire => {
                 !row.checksum.is_empty() && !self.refutes(row, path, text)
             }
@@ -54,8 +56,25 @@ impl Proof {
             Proof::Flyway => Some(flyway_checksum(text)),
             Proof::Sqlx => Some(hex(&Sha384::digest(text.as_bytes()))),
             Proof::Quire => Some(digest::of_tidy(text)),
-            Proof::Nothing | Proof::Name | Proof::Prisma | Proof::Drizzle => None,
+            Proof::Nothing | Proof::Name | Proof::Prisma | Proof::Drizzle | Proof::Liquibase => {
+                None
+            }
         }
+    }
+
+    /// True when the file has a changeset that Liquibase has not run.
+    pub(super) fn lacks_part(self, row: &Row, text: &str) -> bool {
+        let changeset = |line: &str| {
+            let mut words = line.trim_start().strip_prefix("--")?.split_whitespace();
+            words.next().filter(|word| word.eq_ignore_ascii_case("changeset"))?;
+            Some(words.next()?.replace('"', ""))
+        };
+        // A quoted name may go on after a space.
+        let has_run = |name: &str| {
+            let mut ran = row.checksum.lines();
+            ran.any(|it| it.split(' ').next() == Some(name))
+        };
+        self == Proof::Liquibase && text.lines().filter_map(changeset).any(|name| !has_run(&name))
     }
 
     /// True when the file has changed since Prisma or drizzle applied it. Both let a project do that,

@@ -123,6 +123,11 @@ impl Takeover {
         for (row, place) in history.rows.iter().zip(places) {
             match (row.outcome, place) {
                 (Outcome::Failed, _) => self.failed = Some((row.version.clone(), place)),
+                (_, Some(at)) if history.proof.lacks_part(row, files.texts[at].unwrap_or("")) => {
+                    self.failed = Some((row.version.clone(), place));
+                    self.identified.insert(at);
+                    self.listed.insert(at);
+                }
                 (Outcome::Forgotten, _) => {}
                 (Outcome::Repeated, _) => {
                     self.repeated.insert(row.version.clone(), row.checksum.clone());
@@ -349,7 +354,7 @@ impl Files<'_> {
                 rows.map(|row| self.prisma_place(row, &by_hash)).collect()
             }
             Key::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
-            Key::Guess => rows.map(|row| self.versions.find_name(&row.version)).collect(),
+            Key::Guess => rows.map(|row| self.versions.find_path(&row.version)).collect(),
             Key::Drizzle => {
                 let mut by_hash = self.hashes();
                 rows.map(|row| self.drizzle_place(row, &mut by_hash)).collect()

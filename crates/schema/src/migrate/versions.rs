@@ -57,6 +57,12 @@ impl<'a> Versions<'a> {
         self.by_name.get(name).copied()
     }
 
+    /// Like [`Versions::find_name`], for a path that may begin above the folder.
+    pub(super) fn find_path(&self, path: &str) -> Option<usize> {
+        let mut ends = std::iter::successors(Some(path), |it| Some(it.split_once('/')?.1));
+        ends.find_map(|end| self.find_name(end))
+    }
+
     /// Returns the position of the file with this name or number.
     pub(crate) fn find(&self, version: &str) -> Option<usize> {
         if let Some(index) = self.find_name(version) {

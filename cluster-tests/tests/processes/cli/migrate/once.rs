@@ -175,3 +175,26 @@ async fn a_plain_folder_runs_as_it_is() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_of_liquibase_is_applied_when_all_its_changesets_are() -> Result<()> {
+    let (cluster, name) = (&*CLUSTER.get().await?, "m_changesets");
+    let history = "CREATE TABLE DATABASECHANGELOG(ID, AUTHOR, FILENAME, ORDEREXECUTED)";
+    let record = |id: u8, file: &str, sql: &str| {
+        let row = format!("INSERT INTO DATABASECHANGELOG VALUES ({id}, 'a', 'db/{file}', {id})");
+        run(cluster, &["sql", name, &format!("{row}; {sql}")])
+    };
+    let first = format!("--changeset a:1\n{FIRST}--changeset a:2\n{SECOND}");
+    let dir = &folder(cluster, name, &[("1.0/01_a.sql", &first), ("1.1/01_b.sql", THIRD)])?;
+    run(cluster, &["sql", name, history])?;
+
+    record(1, "1.0/01_a.sql", FIRST)?;
+    refused_at_last(&cluster.quire(&["migrate", name, dir])?, "complete it by hand")?;
+    record(2, "1.0/01_a.sql", SECOND)?;
+    run(cluster, &["migrate", name, dir, "--baseline", "1.0/01_a.sql", "--skip", "1.1"])?;
+
+    record(3, "1.1/01_b.sql", THIRD)?;
+    refused_at_last(&cluster.quire(&["migrate", name, dir])?, "pass --baseline")?;
+    assert_eq!(integer(cluster, name, TRACE).await?, 123);
+    Ok(())
+}

@@ -365,7 +365,7 @@ async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
     };
     let own = "CREATE TABLE app_migrations AS SELECT '0002_b' AS version";
     let liquibase = "CREATE TABLE DATABASECHANGELOG AS \
-                     SELECT 'db/0002_b.sql' AS FILENAME, 1 AS ORDEREXECUTED, 'EXECUTED' AS EXECTYPE";
+                     SELECT 'db/0002_b.sql' AS FILENAME, 1 AS ORDEREXECUTED, 1 AS ID, 'a' AS AUTHOR";
     let wordless = "CREATE TABLE gorp_migrations AS SELECT '2.sql' AS id, 0 AS applied_at";
 
     for (at, (history, names, is_refused)) in (0..).zip([
