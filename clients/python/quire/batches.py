@@ -39,11 +39,13 @@ BYTES_MAX = 1 << 20
 SECONDS_WANTED = 0.25
 
 _PLAIN_TYPES = (int, float, str, bytes, types.NoneType)
+# The program may have replaced any function of the node but these: see functions.py.
 _SCHEMA_FACTS = """
-    SELECT max(name = '_quire_concurrent'),
-           max(lower(sql) LIKE '%initially%deferred%'),
-           max(lower(sql) REGEXP 'last_insert_rowid|changes[^a-z0-9_,]*([(][^a-z0-9_,]*[)]|/[*]|--)')
-    FROM sqlite_schema"""
+    SELECT name, lower(sql) FROM sqlite_schema
+    WHERE name = '_quire_concurrent' OR lower(sql) LIKE '%initially%deferred%'
+       OR lower(sql) LIKE '%last_insert_rowid%' OR lower(sql) LIKE '%changes%'"""
+_READS_COUNTERS = re.compile(r"last_insert_rowid|changes[^a-z0-9_,]*([(][^a-z0-9_,]*[)]|/[*]|--)")
+_DEFERS = re.compile("initially.*deferred", re.DOTALL)
 
 
 def execute_many(connection: "Connection", statement: Statement, rows: Iterable[Any]) -> int:
@@ -76,9 +78,11 @@ def _session_may_batch(session: Session) -> bool:
     # The node refuses a batch that changes a temporary table.
     if session.has_temporary:
         return False
-    [[is_concurrent, defers_foreign_keys, reads_counters]] = session.query(_SCHEMA_FACTS)
-    if reads_counters:
+    definitions = session.query(_SCHEMA_FACTS)
+    if any(_READS_COUNTERS.search(text) for _, text in definitions):
         return False
+    is_concurrent = any(name == "_quire_concurrent" for name, _ in definitions)
+    defers_foreign_keys = any(_DEFERS.search(text) for _, text in definitions)
 
     transaction = session.get_transaction()
     if transaction is None:

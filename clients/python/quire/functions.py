@@ -19,7 +19,7 @@ _REPLACED_FOR_UNICODE = ("like", "lower", "upper")
 _TYPES = {"function": "s", "aggregate": "aw", "window function": "w"}
 # A negative number stands for any number of arguments.
 _FIND = """
-    SELECT instr(?3, type) FROM pragma_function_list
+    SELECT type FROM pragma_function_list
     WHERE name = ?1 COLLATE NOCASE AND (narg = ?2 OR narg < 0 OR ?2 = -1)"""
 _COLLATIONS = ("binary", "nocase", "rtrim")
 _REASON = "SQL runs on the node, so it cannot call Python functions"
@@ -49,7 +49,7 @@ def create_collation(name: str) -> None:
 def _accept(connection: "Connection", kind: str, name: str, count: int, callback: object) -> None:
     if not isinstance(name, str) or not isinstance(count, int):
         raise TypeError("give the function's name as str, and its number of arguments as int")
-    found = connection._use(lambda session: session.query(_FIND, name, count, _TYPES[kind]))
+    found = connection._use(lambda session: session.query(_FIND, name, count))
     if not found:
         return
 
@@ -57,7 +57,7 @@ def _accept(connection: "Connection", kind: str, name: str, count: int, callback
         raise NotSupportedError(f"SQL runs on the node, so {name}() cannot be removed")
     if name.lower() in _REPLACED_FOR_UNICODE:
         raise NotSupportedError(f"{_REASON}, and the node's {name}() knows the case of ASCII letters only")
-    if not any(is_of_kind for (is_of_kind,) in found):
+    if not any(letter in _TYPES[kind] for (letter,) in found):
         raise NotSupportedError(f"{_REASON}, and the node's {name}() is no {kind}")
 
     caller = sys._getframe(3).f_globals.get("__name__", "")

@@ -7,7 +7,14 @@ import quire
 from .support import NodeTest
 
 
-class Functions(NodeTest):
+class Callbacks(NodeTest):
+    def test_the_clients_own_queries_call_no_callback(self):
+        shop = self.connect()
+        for name, count in [("instr", 2), ("regexp", 2), ("max", -1)]:
+            shop.create_function(name, count, print)
+        shop.execute("CREATE TABLE t(n)")
+        self.assertEqual(shop.executemany("INSERT INTO t VALUES (?)", [[n] for n in range(900)]).rowcount, 900)
+
     def test_the_node_does_not_stand_in_for_a_callback(self):
         shop = self.connect()
         shop.executescript("CREATE TABLE word(n); INSERT INTO word VALUES ('test'), ('contest')")
@@ -28,6 +35,8 @@ class Functions(NodeTest):
                 self.assertRaisesRegex(quire.OperationalError, "node_functions=", shop.execute, text)
         self.assertEqual(shop.execute("SELECT count(*) FROM word").fetchall(), [(2,)])
 
+
+class Functions(NodeTest):
     def test_the_url_can_choose_the_function_of_the_node(self):
         shop = quire.connect(f"{self.url}?node_functions=percentile,REGEXP")
         self.addCleanup(shop.close)

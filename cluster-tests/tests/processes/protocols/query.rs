@@ -133,14 +133,15 @@ async fn a_key_runs_once_or_is_refused() -> Result<()> {
     send("d", &format!("SELECT 1; {large}")).await?.refuses(413, "SQLITE_TOOBIG")?;
     send(&format!("{position}999999.e"), one).await?.refuses(410, "KEY_FORGOTTEN")?;
 
-    // 32 MiB of later answers push the first ones out.
+    // 32 MiB of later answers push out the first large ones, but no key.
     let fill = async |n| {
         send(&format!("fill {n}"), "DELETE FROM t WHERE 0; SELECT printf('%.60000c', 'x')").await
     };
     for round in 0..57 {
         futures::future::try_join_all((0..10).map(|n| fill(round * 10 + n))).await?;
     }
-    send(&format!("{position}.c"), one).await?.refuses(410, "KEY_FORGOTTEN")?;
+    fill(0).await?.refuses(410, "KEY_FORGOTTEN")?;
+    assert_eq!(send(&format!("{position}.c"), one).await?.status, 200);
     let position =
         http.send(line, "SELECT 1").await?.headers["quire-position"].to_str()?.to_owned();
     let backup = http.send("GET /db/keys/backup", "").await?.body;
