@@ -163,23 +163,15 @@ async fn a_place_that_the_members_do_not_share_is_refused() -> Result<()> {
     assert_eq!((first.keys(), second.keys()), (vec![], vec![]));
     assert_eq!(archived(&cluster).await?, [""; 0]);
 
-    // A schedule only warns, and only while the storage differs.
     let add = ["backup", "schedule", "add", "shop", PLACE, "--every", "1h", "--keep", "2"];
-    let warns = |cluster: &Cluster| {
-        let output = cluster.quire(&add)?;
-        let said = String::from_utf8(output.stderr)?;
-        ensure!(output.status.success(), "{said}");
-        Ok(said.contains("warning: ") && said.contains("the same storage on all"))
-    };
-    ensure!(warns(&cluster)?);
+    refused_at_last(&cluster.quire(&add)?, "the same storage on all")?;
 
     cluster.kill(follower)?;
     cluster.set_environment(first.environment());
     cluster.restart(follower)?;
     let mut http = Http::plain(cluster.address(follower));
     wait_for("the follower", async || Ok(http.ok("GET /db", "").await.ok())).await?;
-    ensure!(!warns(&cluster)?);
-    Ok(())
+    run(&cluster, &add).map(drop)
 }
 
 /// The archive's storage is full. The undo must not wait for it, and a shorter time makes room.
