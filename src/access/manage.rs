@@ -274,8 +274,8 @@ impl Access {
                 check_count(tables.users.size() + 1, rows_max(&self.member), "users")?;
             }
             if let Some(present) = present.filter(|_| expected == Expected::New) {
-                let grants = present.grants.iter().map(|(on, role)| (on, role.name()));
                 let has_roles = |roles: &BTreeMap<String, String>| {
+                    let grants = present.grants.iter().map(|(on, role)| (on, role.name()));
                     grants.eq(roles.iter().map(|(on, role)| (on, role.as_str())))
                 };
                 if !has_password || !change.roles.as_ref().is_none_or(has_roles) {

@@ -44,8 +44,8 @@ _SCHEMA_FACTS = """
     SELECT name, lower(sql) FROM sqlite_schema
     WHERE name = '_quire_concurrent' OR lower(sql) LIKE '%initially%deferred%'
        OR lower(sql) LIKE '%last_insert_rowid%' OR lower(sql) LIKE '%changes%'"""
-_READS_COUNTERS = re.compile(r"last_insert_rowid|changes[^a-z0-9_,]*([(][^a-z0-9_,]*[)]|/[*]|--)")
-_DEFERS = re.compile("initially.*deferred", re.DOTALL)
+_READS_COUNTERS = re.compile(rb"last_insert_rowid|changes[^a-z0-9_,]*([(][^a-z0-9_,]*[)]|/[*]|--)")
+_DEFERS = re.compile(b"initially.*deferred", re.DOTALL)
 
 
 def execute_many(connection: "Connection", statement: Statement, rows: Iterable[Any]) -> int:
@@ -81,7 +81,7 @@ def _session_may_batch(session: Session) -> bool:
     definitions = session.query(_SCHEMA_FACTS)
     if any(_READS_COUNTERS.search(text) for _, text in definitions):
         return False
-    is_concurrent = any(name == "_quire_concurrent" for name, _ in definitions)
+    is_concurrent = any(name == b"_quire_concurrent" for name, _ in definitions)
     defers_foreign_keys = any(_DEFERS.search(text) for _, text in definitions)
 
     transaction = session.get_transaction()

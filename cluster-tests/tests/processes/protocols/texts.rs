@@ -163,8 +163,9 @@ async fn a_clients_text_is_escaped_in_logs_and_errors() -> Result<()> {
         let bearer = format!("Bearer {}", cluster.admin_token().context("a token")?);
         let mut http = Http::plain(cluster.address(1)).with("authorization", &bearer);
         http.ok("PUT /db/db", "").await?;
-        http.send("POST /db/db/query", format!("ATTACH 'x?key=hidden' AS [{text}]")).await?;
-        logged(&cluster, 1, r"[a\nb\r\u").await?;
+        http.send("POST /db/db/query", "ATTACH 'x?key=hidden' AS x").await?;
+        http.send("POST /db/db/query", format!("PRAGMA [{text}]")).await?;
+        logged(&cluster, 1, r"PRAGMA a\nb\r\u").await?;
         ensure!(!cluster.log(1).contains("hidden"));
         logged(&cluster, 1, r"x\ny\t").await?;
         for line in cluster.log(1).lines() {

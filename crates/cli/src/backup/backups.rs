@@ -8,8 +8,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Result, bail, ensure};
 use clap::{Args, Subcommand};
-use hyper::Method;
-use serde_json::json;
 
 use crate::output::table::{Mode, Output};
 use quire_backup::retention::NOT_REMOVED;
@@ -17,7 +15,6 @@ use quire_backup::{BackupReader, Place, encryption, listing};
 use quire_base::DatabaseSet;
 use quire_client::{Schedule, ScheduleStatus, Value};
 
-use crate::api::Api;
 use crate::args::parse_timeout;
 use crate::backup::keys::{self, IdentityArgs};
 use crate::data::database::{ClusterArgs, explain};

@@ -154,7 +154,7 @@ async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
     says(&cluster, &format!("archive on shop {place}"), 0, &["for 365d"])?;
 
     run(&cluster, "archive off shop")?;
-    says(&cluster, &format!("archive on shop {place} --keep 2d"), 0, &["for 2d"]).map(drop)
+    says(&cluster, &format!("archive on shop {place} --keep 2d --yes"), 0, &["for 2d"]).map(drop)
 }
 
 /// The only backup of an idle archive is cut to nothing. The listing shows that, so the leader
