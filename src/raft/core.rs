@@ -45,8 +45,8 @@ pub(crate) type Raft = RaftOf<Machine>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WriteFailure {
-    /// This node does not lead in the term given to [`Core::write`], or its lease has run out. The
-    /// command is in no log. [`Core::read_index`] also returns this error, when it cannot confirm
+    /// This node does not lead in the term given to `Core::write`, or its lease has run out. The
+    /// command is in no log. `Core::read_index` also returns this error, when it cannot confirm
     /// that this node leads.
     #[error("not leader")]
     NotAppended,

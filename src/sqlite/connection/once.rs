@@ -98,7 +98,7 @@ pub struct Request {
     pub now: Duration,
     /// Time at which this node became leader, on the same clock.
     pub leads_since: Duration,
-    /// Time of arrival, as Unix time. While the table has no row, [`RequestClock`] counts on from
+    /// Time of arrival, as Unix time. While the table has no row, `RequestClock` counts on from
     /// this value.
     pub unix: Duration,
     pub retention: Retention,

@@ -1,8 +1,8 @@
 //! Tries a fault at every moment of a client's work, and judges every answer.
 //!
-//! A random fault seldom hits the one step at which a shortcut forgets to wait. So [`cases`] lists
+//! A random fault seldom hits the one step at which a shortcut forgets to wait. So `cases` lists
 //! all combinations of a protocol, a way to begin, a connection and a script, and puts each
-//! [`Fault`] before each step in turn, and inside each statement. `oracle` knows what a plain SQLite
+//! `Fault` before each step in turn, and inside each statement. `oracle` knows what a plain SQLite
 //! database answers.
 //!
 //! A failover takes thousands of simulated steps, so many cases share one. Each has a database of

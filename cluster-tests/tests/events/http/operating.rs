@@ -105,7 +105,7 @@ pub(super) async fn roles(cluster: &Cluster, api: &Api) -> Result<()> {
 
     // The name of a checkpoint is only for those who may read its database.
     let metrics = reader.send("GET /metrics?leader", "").await?.text;
-    has(&metrics, r#"quire_events_checkpoint_lag{database="listed",checkpoint=""}"#)?;
+    has(&metrics, r#"quire_events_checkpoint_lag{database="other",checkpoint=""}"#)?;
     ensure!(!metrics.contains("mailer"), "{metrics}");
     same(reader.numbers("").await?, [1, 2, 3])
 }

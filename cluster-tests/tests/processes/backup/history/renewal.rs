@@ -237,7 +237,7 @@ async fn an_idle_archive_makes_at_most_ten_requests_an_hour() -> Result<()> {
     assert_eq!(count_for(5 * SECOND).await, 0, "requests between two looks");
 
     // Now there is a look every 2 s. Nothing is renewed or removed at one look in four, at least.
-    run(&cluster, &["archive", "on", "shop", PLACE, "--keep", "8s"])?;
+    run(&cluster, &["archive", "on", "shop", PLACE, "--keep", "8s", "--yes"])?;
     count_for(SECOND).await;
     let mut looks = Vec::new();
     for _ in 0..12 {
@@ -288,7 +288,7 @@ async fn an_idle_cluster_outlasts_a_rule_that_removes_old_files() -> Result<()> 
     let token = run(&old, &["user", "token", "ann"])?;
     // The users and settings must follow the shorter time too.
     run(&old, &["archive", "on", "shop", PLACE])?;
-    run(&old, &["archive", "on", "shop", PLACE, "--keep", "6s"])?;
+    run(&old, &["archive", "on", "shop", PLACE, "--keep", "6s", "--yes"])?;
 
     let idle_for = async |time: Duration| {
         let began = Instant::now();

@@ -374,9 +374,12 @@ async fn compare(client: &Client, row: &Row, told: &Told) -> Result<Option<Strin
         "snapshot" => !second && !third,
         _ => !second && !third && !kept,
     };
-    // The statement after the transaction must succeed, with two exceptions. A script stops at its
-    // first error. And after the four ways listed here, the node may refuse that statement.
+    // The statement after the transaction must succeed, with three exceptions. These clients need a
+    // ROLLBACK after a failed COMMIT. A script stops at its first error. And after the four ways
+    // listed here, the node may refuse that statement.
+    let needs_rollback = row.commits && !end && ["dbapi", "session"].contains(&row.client);
     let goes_on = last
+        || needs_rollback && told[4].contains("ROLLBACK")
         || ["script", "piped"].contains(&row.client)
         || ["rewind", "moved", "full", "repaired"].contains(&row.way);
     let is_right = there == expected && first && has_ended && goes_on;
