@@ -7,7 +7,7 @@ pub use crate::server::{Listener, rewrite_attempt};
 
 pub mod member {
     pub use crate::member::session::Answer;
-    pub use crate::member::{Failure, ImportTarget, Member, Session, session};
+    pub use crate::member::{Failure, ImportTarget, Member, Replace, Session, session};
 }
 
 pub mod node {

@@ -4,7 +4,7 @@
 //! *Invariant*: a member makes one backup at a time. A job ends when the leader stops waiting for
 //! it. A job never runs on the consensus thread.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -21,6 +21,7 @@ use quire_store::pages::Snapshot;
 
 use quire_backup::encryption::Recipients;
 use quire_backup::history::Witness;
+use quire_backup::inventory::{Inventory, Listed};
 use quire_backup::listing::{self, Found};
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
@@ -150,7 +151,7 @@ impl Run {
         let mut listed = BTreeSet::new();
         let mut listings = 0;
 
-        let mut made = 0;
+        let mut saved = BTreeMap::new();
         let mut failed = Vec::new();
         let mut first_error = None;
         let mut first_retention_error = None;
@@ -168,7 +169,7 @@ impl Run {
             match self.back_up(member, &name).await {
                 Ok(None) => {}
                 Ok(Some((header, earlier))) => {
-                    made += 1;
+                    saved.extend(header.database_id.map(|id| (id, header.version)));
                     if let Err(error) = self.remove_old(member, &header, earlier).await {
                         first_retention_error.get_or_insert(error);
                     }
@@ -189,16 +190,39 @@ impl Run {
             }
         }
 
+        let listed = self.write_list(member, &saved, &failed).await;
         match first_error {
             Some(first) if failed.len() == 1 => Err(first),
             Some(first) => {
                 let next = failed[1..failed.len().min(NAMED_MAX)].join(", ");
                 bail!("{} databases failed, first {first:#}; then {next}", failed.len())
             }
-            None if made > 0 => first_retention_error.map_or(Ok(()), Err),
+            None if !saved.is_empty() => listed.and(first_retention_error.map_or(Ok(()), Err)),
             None if self.set.is_some() => bail!("no backup was made: no database has content"),
             None => bail!("no backup was made: the database {database} is empty"),
         }
+    }
+
+    /// Leaves the list of a set. `saved` has the version of each backup of this run.
+    async fn write_list(
+        &self,
+        member: &Member,
+        saved: &BTreeMap<DatabaseId, u64>,
+        failed: &[String],
+    ) -> Result<()> {
+        let cluster = cluster_name(member.network().cluster());
+        let Some((set, cluster)) = self.set.as_ref().zip(cluster) else { return Ok(()) };
+
+        // The index is read first, so the catalog has all changes up to it.
+        let log_index = member.core().applied_index().unwrap_or(0);
+        let mut databases = Vec::new();
+        for store in member.catalog().all() {
+            let (id, name) = (store.id(), store.name().to_string());
+            let version = saved.get(&id).copied().unwrap_or(failed.contains(&name).into());
+            databases.extend(set.contains(&name).then_some(Listed { id, name, version }));
+        }
+        let now = member.env().clock.unix();
+        Inventory::new(cluster, set, now, log_index, databases).write(&self.destination).await
     }
 
     /// Returns the databases of the set that are not `listed` under their present names, and adds
@@ -340,6 +364,7 @@ pub(crate) fn header_of(member: &Member, snapshot: &Snapshot, name: &DatabaseNam
     let mut header = Header::new(name.as_str(), now, point.version, size, point.digest);
     header.cluster = cluster_name(member.network().cluster());
     header.database_id = Some(snapshot.store().id());
+    header.log_index = member.core().applied_index();
     header
 }
 

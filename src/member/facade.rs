@@ -13,6 +13,7 @@ use super::Release;
 use super::databases::{Databases, database::Database, write::SlotUse};
 use super::description::Description;
 use super::executor::SqlExecutor;
+use super::gate_commits::GateCommits;
 use super::health::builds::Builds;
 use super::health::diagnosis::{ClusterStatus, Diagnosis};
 use super::health::reach::Reach;
@@ -31,7 +32,6 @@ use crate::raft::network::Network;
 use crate::raft::trust::Progress;
 use crate::raft::{ChangeFailure, Core};
 use crate::sqlite::{Cancel, TempSpace};
-use quire_base::memory::Account;
 use quire_base::{DatabaseId, DatabaseName, Env, Freshness, Memory, NodeId, Role, Worker};
 use quire_config::Config;
 use quire_store::log::Log;
@@ -69,6 +69,7 @@ pub struct Member {
     stalls: Arc<Stalls>,
     reach: Arc<Reach>,
     pub(crate) builds: Builds,
+    pub(crate) gate_commits: GateCommits,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Runtime that serves the clients.
     pub(crate) clients: Handle,
@@ -134,6 +135,7 @@ impl Member {
         let member = Arc::new(Member {
             repair: Repair::new(shared.clone(), leader.clone(), diagnosis.clone()),
             builds: Builds::new(shared.clone()),
+            gate_commits: GateCommits::default(),
             shared,
             executor,
             leader,
@@ -359,9 +361,6 @@ impl Member {
         /// Appends pages to an import, if `first` is its next page. Returns its page count.
         pub async fn import_pages(&self, id: DatabaseId, first: PageNo, pages: Bytes,
             cancel: &Cancel) -> Result<PageNo, Failure>;
-        /// Checks a complete import and gives it its name.
-        pub async fn finish_import(&self, id: DatabaseId, target: &ImportTarget,
-            digest: Option<u128>, account: &Arc<Account>, cancel: &Cancel) -> Result<(), Failure>;
         /// Drops the hidden database of an import.
         pub async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure>;
     }

@@ -44,7 +44,7 @@ pub mod session;
 mod shared;
 mod system;
 
-pub use databases::import::ImportTarget;
+pub use databases::import::{ImportTarget, Replace};
 pub use facade::Member;
 pub(crate) use facade::MemberParts;
 pub use failure::Failure;
@@ -62,7 +62,7 @@ pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
-    archives, builds, database_settings, events, keys_off, lease_reads, losses, naming, origins,
-    read as read_system, replicas,
+    archives, builds, database_settings, events, gate_commits, keys_off, lease_reads, losses,
+    naming, origins, read as read_system, replicas,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -128,6 +128,8 @@ pub struct Session {
     /// Set while the own connection has state that outlives a transaction.
     has_client_state: bool,
     foreign_keys: ForeignKeyState,
+    /// Set by [`Session::serve_gate`].
+    is_gate: bool,
     /// Set by [`Session::serve_single_request`].
     is_single_request: bool,
     busy_timeout: Duration,
@@ -181,6 +183,7 @@ impl Session {
             own: None,
             has_client_state: false,
             foreign_keys: ForeignKeyState::default(),
+            is_gate: false,
             is_single_request: false,
             busy_timeout,
             answers: Answers::Sent,
@@ -197,6 +200,11 @@ impl Session {
             once: None,
             usage: Usage::default(),
         }
+    }
+
+    /// Counts all later commits as those of a schema gate.
+    pub(crate) fn serve_gate(&mut self) {
+        self.is_gate = true;
     }
 
     /// Charges the client's memory to `account` from now on.
@@ -563,7 +571,7 @@ impl Session {
             return Ok(Attempt::Elsewhere(Route::Own, work));
         }
         self.usage.add(&done);
-        self.dependencies.add(versions);
+        self.depend_on(versions);
         self.count(&work.sql, done.ran);
         Ok(Attempt::Answer(Draft::new(Answer::Done(done.result?, work.sink))))
     }

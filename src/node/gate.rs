@@ -28,7 +28,7 @@ use tokio::time::Instant;
 
 use super::NodeError;
 use super::in_process::KnownServers;
-use crate::member::{Leadership, Member};
+use crate::member::{Leadership, Member, gate_commits};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
@@ -109,7 +109,8 @@ impl NodeGate {
         let given = [vec![config.address.clone()], config.known_addresses()].concat();
         let known = KnownServers::new(member, given);
         let random = member.env().random.clone();
-        let options = Options { dial, random, ..Options::default() };
+        let token = Some(gate_commits::TOKEN.to_owned());
+        let options = Options { dial, random, token, ..Options::default() };
         let client = Client::with_store(Arc::new(known), options);
         let database = config.schema.database.clone();
         let address = config.address.clone();
@@ -183,6 +184,7 @@ impl NodeGate {
         vec![
             tokio::spawn(async move { passing.guard().await }),
             tokio::spawn(async move { keeping.keep_nodes().await }),
+            tokio::spawn(gate_commits::keep_noted(self.member.clone())),
         ]
     }
 

@@ -108,19 +108,35 @@ fn fingerprint(keys: &[String]) -> String {
 
 /// Private keys.
 #[derive(Clone, Default)]
-pub struct Identities(Arc<[Box<dyn age::Identity + Send + Sync>]>);
+pub struct Identities(Arc<[KeyPair]>);
+
+#[derive(Clone)]
+struct KeyPair {
+    private: Arc<dyn age::Identity + Send + Sync>,
+    public: String,
+}
 
 impl Identities {
     /// Reads a file of `age-keygen`.
     pub fn parse(text: &str) -> Result<Identities> {
         let lines = text.lines().map(str::trim).filter(|it| !it.is_empty() && !it.starts_with('#'));
         let parse = |line: &str| match line.parse::<pq::Identity>() {
-            Ok(key) => Some(Box::new(key) as _),
-            Err(_) => Some(Box::new(line.parse::<x25519::Identity>().ok()?) as _),
+            Ok(key) => {
+                Some(KeyPair { public: key.to_public().to_string(), private: Arc::new(key) })
+            }
+            Err(_) => {
+                let key = line.parse::<x25519::Identity>().ok()?;
+                Some(KeyPair { public: key.to_public().to_string(), private: Arc::new(key) })
+            }
         };
         let keys = lines.map(parse).collect::<Option<Arc<[_]>>>().unwrap_or_default();
         ensure!(!keys.is_empty(), "each line must be a private key: AGE-SECRET-KEY-...");
         Ok(Identities(keys))
+    }
+
+    /// Returns each private key alone, after its public key.
+    pub fn each(&self) -> impl Iterator<Item = (&str, Identities)> {
+        self.0.iter().map(|key| (key.public.as_str(), Identities(Arc::new([key.clone()]))))
     }
 
     /// Makes a key that each version of `age` can use. Returns its file's text, and its public key.
@@ -277,7 +293,7 @@ pub(super) async fn read(file: &Place, size: u64, keys: &Identities) -> Result<P
         Err(error) => io::Error::other(error),
     };
     let opened = Decryptor::new_async_buffered(all.map_err(pass).into_async_read()).await;
-    let identities = || keys.0.iter().map(|it| &**it as &dyn age::Identity);
+    let identities = || keys.0.iter().map(|it| &*it.private as &dyn age::Identity);
     let reader = match opened.and_then(|it| it.decrypt_async(identities())) {
         Ok(reader) => reader,
         Err(DecryptError::NoMatchingKeys) => {

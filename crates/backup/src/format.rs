@@ -55,6 +55,9 @@ pub struct Header {
     /// Id of the database in that cluster. A database that replaces another has a higher one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_id: Option<u64>,
+    /// The last entry of the cluster's log that was applied when the backup was made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_index: Option<u64>,
     /// True when an import, a copy or a restore is known to have made the database.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -117,6 +120,7 @@ impl Header {
             cluster: None,
             cluster_name: None,
             database_id: None,
+            log_index: None,
             is_imported: false,
             lineage: None,
             restored_from: Vec::new(),

@@ -28,6 +28,7 @@ pub mod encryption;
 mod file;
 mod format;
 pub mod history;
+pub mod inventory;
 pub mod listing;
 pub mod owner;
 mod place;

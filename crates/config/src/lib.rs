@@ -190,6 +190,13 @@ pub struct Schema {
     pub when_gate_fails: WhenBehind,
 }
 
+impl Schema {
+    /// True when the node has a gate, and this is its database.
+    pub fn guards(&self, database: &str) -> bool {
+        self.dir.is_some() && self.database == database
+    }
+}
+
 /// Reaction of a node whose schema gate refuses it at its start. A node that has already waited or
 /// served always waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -19,6 +19,7 @@ use super::origin::Provenance;
 use super::storage::Storage;
 use super::tenure::{Tenure, read_entry};
 use crate::member::archives::{self, Archive, EVERY_MIN};
+use crate::member::gate_commits::Proof;
 use crate::member::{ArchiveState, Failure, Member, naming, origins};
 use quire_backup::Place;
 use quire_backup::history::{Ancestor, Facts, Predecessor, check_mark};
@@ -148,7 +149,7 @@ impl Keeper {
 }
 
 impl Term {
-    async fn look_at_catalog(&mut self, member: &Member) -> Result<(), Failure> {
+    async fn look_at_catalog(&mut self, member: &Arc<Member>) -> Result<(), Failure> {
         let now_ms = millis(member.env().clock.unix());
         let catalog = Some((member.catalog().last_change(), member.catalog().count()));
         if self.catalog != catalog {
@@ -160,6 +161,12 @@ impl Term {
         for known in self.facts.databases.iter_mut().filter(|it| it.is_empty) {
             if let Some(store) = member.catalog().by_id(known.id) {
                 known.is_empty = store.applied().version == 0;
+            }
+        }
+        for known in self.facts.databases.iter_mut().filter(|it| it.is_unwritten) {
+            if let Some(store) = member.catalog().by_id(known.id) {
+                let version = store.applied().version;
+                known.is_unwritten = Proof::read(member).await?.covers(known.id, version);
             }
         }
         Ok(())
@@ -188,6 +195,7 @@ impl Term {
             known.origin = provenance.origin;
             known.lineage = provenance.lineage;
             known.is_empty = member.catalog().by_id(id).is_some_and(|it| it.applied().version == 0);
+            known.is_unwritten = member.config().schema.guards(&known.name);
         }
         Ok(())
     }

@@ -96,8 +96,16 @@ impl Databases {
     }
 
     pub(super) async fn change_catalog(&self, change: &Change) -> Result<Outcome, Failure> {
+        self.change_catalog_in(self.leader.leading_term()?, change).await
+    }
+
+    /// Fails if this node no longer leads in `term`.
+    pub(super) async fn change_catalog_in(
+        &self,
+        term: u64,
+        change: &Change,
+    ) -> Result<Outcome, Failure> {
         let _turn = self.catalog_change.lock().await;
-        let term = self.leader.leading_term()?;
 
         // The state machine would refuse a change that has lost a race with another one. But an
         // archive reads only the log, and could take that entry for the end of its database.

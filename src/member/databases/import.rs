@@ -39,10 +39,27 @@ pub struct ImportTarget {
     pub name: DatabaseName,
     pub page_size: usize,
     pub pages: PageNo,
-    /// True if the import may replace a database with this name.
-    pub replace: bool,
+    pub replace: Replace,
     /// False skips the checks of the content, except for the node's reserved tables.
     pub check: bool,
+}
+
+impl ImportTarget {
+    pub(crate) fn name_is_taken(&self) -> Failure {
+        Failure::Refused(format!(
+            "the database {} {NAME_TAKEN}, or use --replace to give up all its present tables",
+            self.name
+        ))
+    }
+}
+
+/// Which database of its name an import may replace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Replace {
+    None,
+    /// One that began empty, and has no commit of a client.
+    Unwritten,
+    Any,
 }
 
 /// A database's recording of its changes.
@@ -123,23 +140,6 @@ impl Databases {
         Ok(store.applied().page_count)
     }
 
-    /// Checks a complete import and gives it its name. `digest` is the digest that the client
-    /// expects, if it knows one. The client may repeat the call.
-    pub(crate) async fn finish_import(
-        &self,
-        id: DatabaseId,
-        target: &ImportTarget,
-        digest: Option<u128>,
-        account: &Arc<Account>,
-        cancel: &Cancel,
-    ) -> Result<(), Failure> {
-        let finished = async {
-            let (_, _slot) = self.check_import(id, target, digest, account, cancel).await?;
-            self.name_import(id, target).await
-        };
-        finished.await.or_else(|failure| self.unless_finished(id, target, failure))
-    }
-
     /// Returns `failure`, unless an earlier attempt has given the import its name.
     pub(crate) fn unless_finished(
         &self,
@@ -164,7 +164,7 @@ impl Databases {
         let point = database.store().applied();
         if point.page_count != target.pages || digest.is_some_and(|it| it != point.digest) {
             // An earlier attempt may have checked the pages, and then added the recording.
-            if target.replace
+            if target.replace == Replace::Any
                 && point.page_count >= target.pages
                 && let Some(recording) = self.read_recording(&database, account).await?
                 && recording.number == self.recording_number(id)
@@ -189,15 +189,29 @@ impl Databases {
         id: DatabaseId,
         target: &ImportTarget,
     ) -> Result<(), Failure> {
+        let term = self.leader.leading_term()?;
+        let replaces = self.find_replaced(target).await?;
+        self.rename_import(id, target, replaces, term).await
+    }
+
+    /// Like [`Databases::name_import`], in the place of the database that was found in `term`.
+    pub(crate) async fn rename_import(
+        &self,
+        id: DatabaseId,
+        target: &ImportTarget,
+        replaces: Option<DatabaseId>,
+        term: u64,
+    ) -> Result<(), Failure> {
         // The file may have results of requests, written at any time until now.
         self.requests.note_written(id, self.shared.now());
-        let replaces = self.find_replaced(target).await?;
         if replaces == Some(id) {
             // The entry of an earlier attempt was applied meanwhile.
             return Ok(());
         }
         let (from, name) = (DatabaseName::hidden(id), target.name.clone());
-        match self.change_catalog(&Change::Rename { id, from, name, replaces }).await? {
+        match self.change_catalog_in(term, &Change::Rename { id, from, name, replaces }).await? {
+            // The client repeats the call, which then judges the new database.
+            Outcome::Exists(_) if target.replace == Replace::Unwritten => Err(Failure::NotLeader),
             Outcome::Exists(_) => Err(Failure::Refused(format!(
                 "another client has created the database {} meanwhile: import again",
                 target.name
@@ -219,14 +233,14 @@ impl Databases {
     }
 
     /// Returns the database that the import would replace. Fails if it must not replace one.
-    async fn find_replaced(&self, target: &ImportTarget) -> Result<Option<DatabaseId>, Failure> {
+    pub(crate) async fn find_replaced(
+        &self,
+        target: &ImportTarget,
+    ) -> Result<Option<DatabaseId>, Failure> {
         match self.find_confirmed(&target.name).await? {
             None => self.check_database_count().map(|()| None),
-            Some(store) if target.replace => Ok(Some(store.id())),
-            Some(_) => Err(Failure::Refused(format!(
-                "the database {} {NAME_TAKEN}, or use --replace to give up all its present tables",
-                target.name
-            ))),
+            Some(_) if target.replace == Replace::None => Err(target.name_is_taken()),
+            Some(store) => Ok(Some(store.id())),
         }
     }
 
@@ -246,7 +260,7 @@ impl Databases {
         Ok((database, slot))
     }
 
-    async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
+    pub(crate) async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
         let waiting = store.wait_applied(store.head().version, store.epoch()).resolved();
         match tokio::time::timeout(self.shared.options.commit_timeout, waiting).await {
             Ok(Resolution::Applied) => Ok(()),

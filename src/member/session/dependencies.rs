@@ -20,7 +20,7 @@ use super::super::{Failure, Member};
 
 /// The versions that one connection has published and read since it was last asked.
 pub(super) struct Versions {
-    published: Vec<Published>,
+    pub published: Vec<Published>,
     seen: Option<Seen>,
 }
 

@@ -125,8 +125,18 @@ impl Session {
     /// each statement on it.
     pub(super) fn depend_on_own(&mut self) {
         if let Some(own) = &self.own {
-            self.dependencies.add(Versions::take_from(own.connection()));
+            self.depend_on(Versions::take_from(own.connection()));
         }
+    }
+
+    pub(super) fn depend_on(&mut self, versions: Versions) {
+        if self.is_gate {
+            for delta in &versions.published {
+                let database = self.database.store().id();
+                self.member.gate_commits.add(database, delta.point.version, delta.epoch);
+            }
+        }
+        self.dependencies.add(versions);
     }
 
     /// Waits until the applied version meets the read level, and has the request's own writes.

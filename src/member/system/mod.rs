@@ -4,6 +4,7 @@ pub(crate) mod archives;
 pub(crate) mod builds;
 pub(crate) mod database_settings;
 pub(crate) mod events;
+pub(crate) mod gate_commits;
 pub(crate) mod keys_off;
 pub(crate) mod lease_reads;
 pub(crate) mod losses;
@@ -11,6 +12,7 @@ pub(crate) mod naming;
 pub(crate) mod origins;
 mod recording;
 pub(crate) mod replicas;
+mod unwritten;
 
 use std::sync::Arc;
 

@@ -5,17 +5,21 @@
 use std::sync::Arc;
 
 use super::events::restores;
+use super::gate_commits;
 use crate::member::databases::database::Database;
 use crate::member::databases::import::Recording;
-use crate::member::{Failure, ImportTarget, Member, Session};
+use crate::member::{Failure, ImportTarget, Member, Replace, Session};
 use crate::sqlite::{AllRows, BatchStatement, CHANGES_TABLES, Cancel};
 use quire_base::memory::Account;
 use quire_base::{DatabaseId, Permission};
 
 impl Member {
-    /// Like [`Member::finish_import`]. If the replaced database records its changes, so does the
-    /// new one. Also notes where the readers of its event logs continue.
-    pub(crate) async fn finish_import_recorded(
+    /// Checks a complete import and gives it its name. `digest` is the digest that the client
+    /// expects, if it knows one. The client may repeat the call.
+    ///
+    /// If the replaced database records its changes, so does the new one. Also notes where the
+    /// readers of its event logs continue.
+    pub(crate) async fn finish_import(
         self: &Arc<Member>,
         id: DatabaseId,
         target: &ImportTarget,
@@ -26,7 +30,8 @@ impl Member {
         let finished = async {
             let (import, slot) =
                 self.databases.check_import(id, target, digest, account, cancel).await?;
-            let _slot = match self.find_database(&target.name).filter(|_| target.replace) {
+            let replaced = self.find_database(&target.name);
+            let _slot = match replaced.filter(|_| target.replace == Replace::Any) {
                 None => slot,
                 Some(replaced) => {
                     // The session that writes the recording needs the slot.
@@ -35,13 +40,19 @@ impl Member {
                     self.databases.take_import(id, cancel).await?.1
                 }
             };
+            if self.config().schema.guards(target.name.as_str()) {
+                gate_commits::note_import(self, import.store()).await?;
+            }
+
             let logs = restores::note_import(self, &import).await;
-            let _replaced_slot = if target.replace {
-                restores::note_departure(self, &target.name, &logs).await
-            } else {
-                None
-            };
-            self.databases.name_import(id, target).await
+            match target.replace {
+                Replace::None => self.databases.name_import(id, target).await,
+                Replace::Unwritten => self.name_unless_written(id, target, cancel).await,
+                Replace::Any => {
+                    let _replaced_slot = restores::note_departure(self, &target.name, &logs).await;
+                    self.databases.name_import(id, target).await
+                }
+            }
         };
         finished.await.or_else(|failure| self.databases.unless_finished(id, target, failure))
     }

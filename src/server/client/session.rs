@@ -45,6 +45,8 @@ pub(crate) struct SessionOptions {
     pub is_single_request: bool,
     /// The client wants no higher role than this.
     pub role_max: Option<Permission>,
+    /// See [`Session::serve_gate`].
+    pub is_gate: bool,
 }
 
 /// Copy of the database that a session uses.
@@ -109,7 +111,8 @@ impl ClientSession {
         name: &DatabaseName,
         options: SessionOptions,
     ) -> Result<ClientSession, ClientError> {
-        let SessionOptions { replica, level, creates, is_single_request, role_max } = options;
+        let SessionOptions { replica, level, creates, is_single_request, role_max, is_gate } =
+            options;
         client.check_admitted(name.as_str())?;
         let member = client.member();
         let term = match replica {
@@ -135,6 +138,9 @@ impl ClientSession {
         session.set_level(level.unwrap_or_default());
         if is_single_request {
             session.serve_single_request();
+        }
+        if is_gate {
+            session.serve_gate();
         }
         let mut opened = ClientSession {
             session,

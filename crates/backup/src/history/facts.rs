@@ -91,6 +91,9 @@ pub struct Known {
     /// True for a database without an archive here that has never had a commit.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_empty: bool,
+    /// True for a database with a schema gate, until a client writes to it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unwritten: bool,
     /// The last time at which it did not exist yet, or 0.
     pub since_ms: u64,
     /// The first time at which it was found dropped or replaced.
@@ -217,6 +220,7 @@ impl Facts {
                 origin: None,
                 lineage: None,
                 is_empty: false,
+                is_unwritten: false,
                 since_ms,
                 until_ms: None,
                 keep_ms: None,

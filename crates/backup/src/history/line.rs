@@ -81,7 +81,8 @@ impl Line {
     /// True when clients have written to the database. A restore or a first migration gives version 1.
     #[doc(hidden)]
     pub fn was_written(&self) -> bool {
-        self.last_version() > 1 && !self.database().starts_with('_')
+        let is_unwritten = self.known().is_some_and(|it| it.is_unwritten);
+        self.last_version() > 1 && !is_unwritten && !self.database().starts_with('_')
     }
 
     pub fn latest_ms(&self) -> u64 {

@@ -129,6 +129,8 @@ pub(crate) struct Listed {
     pub pages: u64,
     /// Set if an import, a copy or a restore has made the database, under a leader from 0.17 on.
     pub import: Option<Import>,
+    /// True if the leader can prove that no client has written to it.
+    pub is_unwritten: bool,
 }
 
 /// Both are `None` unless a restore has made the database.

@@ -48,7 +48,7 @@ pub struct BackupArgs {
     /// Make no backup of a database whose newest one is sound, and has the same version and keys
     #[arg(long)]
     skip_unchanged: bool,
-    /// Encrypt for this public key of `age`; may be repeated
+    /// Encrypt for this public key of `age`, instead of the cluster's keys; may be repeated
     #[arg(long, value_name = "KEY")]
     encrypt_to: Vec<String>,
 }
@@ -79,7 +79,7 @@ enum BackupCommand {
         /// File for the private key; it must not exist
         file: PathBuf,
     },
-    /// Have the cluster encrypt its scheduled backups and archives, or show its public keys
+    /// Have the cluster encrypt its backups and archives, or show its public keys
     Encrypt {
         /// Public keys of `age`; they replace the earlier ones
         keys: Vec<String>,

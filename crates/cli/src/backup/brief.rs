@@ -1,10 +1,17 @@
 //! Keeps the output of a command short, however many databases it works on.
 
+use std::io::IsTerminal as _;
+
 /// Lines on one topic that are shown one by one.
 const SHOWN_MAX: usize = 2;
 
-/// Databases that get a line of results each.
-pub(super) const LISTED_MAX: usize = 5;
+/// Databases that get a line of results each on a terminal.
+const LISTED_MAX: usize = 5;
+
+/// True if each of this many databases gets its line of results. A script may search for it.
+pub(super) fn lists_each(databases: usize, is_verbose: bool) -> bool {
+    databases <= LISTED_MAX || is_verbose || !std::io::stdout().is_terminal()
+}
 
 /// Lines by topic, in the order in which the topics came up.
 pub(super) struct Brief<T> {

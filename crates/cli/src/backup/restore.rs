@@ -2,7 +2,7 @@
 //! Each of those takes the same three steps:
 //!
 //! 1. **Survey.** `backups` or `archives` reads the place, and finds a version for each database
-//!    (`source`). `running` reads the cluster that gets them.
+//!    (`source`). `latest` chooses between them. `running` reads the cluster that gets them.
 //! 2. **Plan.** `plan` compares the two without any I/O, and finds the steps and the doubts. The
 //!    table in `doubts` says what each doubt leads to.
 //! 3. **Apply.** `apply` imports the databases, and `report` says what became of them.
@@ -17,7 +17,7 @@ mod apply;
 mod archives;
 mod backups;
 mod doubts;
-mod later;
+mod latest;
 mod plan;
 mod report;
 mod running;
@@ -90,12 +90,15 @@ pub struct RestoreArgs {
     /// With --all and --as-of: encrypt for the archived cluster's keys instead of the present ones
     #[arg(long, requires_all = ["all", "as_of"])]
     with_keys: bool,
-    /// With --as-of, for --all or a set: also use archives that were off or lack their last files
-    #[arg(long, requires = "as_of")]
+    /// With --all or a set: accept versions that are known to be outdated; without --as-of, use no archive
+    #[arg(long)]
     allow_stale: bool,
     /// With --all or a set: succeed without the databases that had no archive and no backup
     #[arg(long)]
     allow_unarchived: bool,
+    /// Restore encrypted files although this cluster would save their data without encryption
+    #[arg(long)]
+    allow_plain: bool,
     /// Print a line for each database and each change, however many they are
     #[arg(long, short)]
     verbose: bool,
@@ -177,6 +180,11 @@ impl<'a> Request<'a> {
         }
     }
 
+    /// A command that names only backups expects no more than the last saved state.
+    fn accepts_stale(&self) -> bool {
+        self.args.allow_stale || self.args.past.as_of.is_none()
+    }
+
     fn covers(&self, name: &str) -> bool {
         match &self.extent {
             Extent::One(one) => one.as_str() == name,
@@ -229,12 +237,7 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
 
 /// A restore into a file has no running cluster.
 async fn survey(request: &Request<'_>, keys: &Identities) -> Result<(Source, Option<Running>)> {
-    let source = match (request.args.past.as_of, &request.extent) {
-        (Some(as_of), Extent::One(name)) => archives::one(request, name, as_of, keys).await?,
-        (Some(as_of), _) => archives::several(request, as_of, keys).await?,
-        (None, Extent::One(name)) => backups::one(request, name, keys).await?,
-        (None, _) => backups::several(request).await?,
-    };
+    let source = latest::survey(request, keys).await?;
     if request.args.file.is_some() {
         return Ok((source, None));
     }

@@ -339,7 +339,7 @@ pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Resul
             id: digest.database,
             version: digest.version,
             pages: digest.pages,
-            import: None,
+            ..Listed::default()
         });
     }
     Ok(listed)

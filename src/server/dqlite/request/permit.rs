@@ -4,7 +4,9 @@
 //! before its need is decided.
 
 use crate::access::{Denied, Need};
+use crate::member::gate_commits;
 use crate::server::admin::Operation;
+use crate::server::net::accepted::Origin;
 use quire_base::Permission;
 use quire_client::wire::CatalogAction::{Create, Drop, Rename};
 use quire_client::wire::{ImportAction, Request, ScheduleAction, Text};
@@ -121,6 +123,7 @@ impl DqliteConnection {
     }
 
     pub(super) fn show_token(&mut self, token: &str) {
+        self.options.is_gate = self.client.origin == Origin::Member && token == gate_commits::TOKEN;
         if !self.client.caller.is_trusted() {
             self.client.caller.show_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 
 use crate::backup::schedule;
-use crate::member::{ImportTarget, origins};
+use crate::member::{ImportTarget, Replace, origins};
 use crate::server::admin::databases;
 use crate::server::dqlite::dump::Dumping;
 use crate::sqlite::Cancel;
@@ -68,7 +68,13 @@ impl DqliteConnection {
             let wire::ImportTarget { pages, replace, check, .. } = target;
             let page_size = usize::try_from(target.page_size).unwrap_or(0);
             let text = target.name.to_string_lossy();
-            let name = name(&Text::from(origins::Import::parse(&text).0))?;
+            let (plain, import) = origins::Import::parse(&text);
+            let replace = match (replace, import.source) {
+                (true, _) => Replace::Any,
+                (false, Some(_)) => Replace::Unwritten,
+                (false, None) => Replace::None,
+            };
+            let name = name(&Text::from(plain))?;
             Ok::<_, Refusal>(ImportTarget { name, page_size, pages, replace, check })
         };
         match action {
@@ -88,10 +94,10 @@ impl DqliteConnection {
             }
             ImportAction::Finish { id, target, digest } => {
                 let target = checked(target)?;
-                if target.replace {
+                if target.replace == Replace::Any {
                     crate::backup::history::requests::wait_for_backup(member, &target.name).await?;
                 }
-                member.finish_import_recorded(id, &target, digest, account, cancel).await?;
+                member.finish_import(id, &target, digest, account, cancel).await?;
             }
             ImportAction::Cancel(id) => member.cancel_import(id).await?,
         }

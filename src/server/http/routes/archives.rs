@@ -182,11 +182,18 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
     .await
 }
 
+/// Whoever may back up a database needs the keys, also from a member without a leader.
 pub(super) async fn list_keys(call: HttpRequest) -> Answer {
-    call.client.require(Need::ADMIN).await?;
+    call.client.require(Need::AnyRole).await?;
+    let member = call.member();
+    let keys = async || Ok(json(&json!({ "recipients": archives::recipients(member).await? })));
+    if call.option("local").is_some() {
+        member.try_to_catch_up().await;
+        return keys().await;
+    }
     call.at_leader(|| async {
-        call.member().confirm_by_quorum().await?;
-        Ok(json(&json!({ "recipients": archives::recipients(call.member()).await? })))
+        member.confirm_by_quorum().await?;
+        keys().await
     })
     .await
 }

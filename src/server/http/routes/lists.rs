@@ -8,12 +8,13 @@ use std::sync::Arc;
 use serde_json::json;
 
 use crate::access::Need;
+use crate::member::gate_commits::Proof;
 use crate::member::origins;
 use crate::server::admin::databases::Page;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::{DatabaseName, Permission, limits};
-use quire_store::pages::Store;
+use quire_store::pages::{Point, Store};
 
 const LIMIT_DEFAULT: usize = 1000;
 
@@ -58,8 +59,9 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
 
         let ids: Vec<_> = listed.iter().map(|(_, store)| store.id()).collect();
         let imports = origins::of_ids(member, &ids).await?;
-        let describe = |(name, store): &(DatabaseName, Arc<Store>)| {
-            let point = store.applied();
+        let points: Vec<_> = listed.iter().map(|(_, store)| store.applied()).collect();
+        let proof = Proof::read(member).await?;
+        let describe = |((name, store), point): (&(DatabaseName, Arc<Store>), Point)| {
             json!({
                 "name": name.as_str(),
                 "id": store.id(),
@@ -67,6 +69,7 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
                 "pages": point.page_count,
                 "bytes": u64::from(point.page_count) * store.page_size() as u64,
                 "import": imports.get(&store.id()),
+                "is_unwritten": proof.covers(store.id(), point.version),
             })
         };
         // The number would tell a tenant how many others there are.
@@ -76,7 +79,7 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
         });
         Ok(json(&json!({
             "databases": names,
-            "details": listed.iter().map(describe).collect::<Vec<_>>(),
+            "details": listed.iter().zip(points).map(describe).collect::<Vec<_>>(),
             "next": next(page, &listed),
             "room": room,
         })))
@@ -103,6 +106,9 @@ pub(super) async fn caller(call: HttpRequest) -> Answer {
     let mut answer = json!({ "user": rules.name_of(caller), "is_admin": is_admin, "roles": roles });
     if let Some(page) = &page {
         answer["next"] = next(page, &listed).into();
+        // Only a role on a set, or on all databases, reaches the name that is its prefix.
+        let prefix = if page.prefix.is_empty() { "*" } else { &page.prefix };
+        answer["reads_all"] = call.client.has(Need::On(prefix, Permission::Read)).into();
     }
     Ok(json(&answer))
 }

@@ -46,13 +46,15 @@ enum Step {
     MoveClock,
     RemoveFile,
     NoteTime,
+    BackUp,
 }
 
-const STEPS: [Step; 20] = {
+const STEPS: [Step; 22] = {
     use Step::*;
     [
         Write, Write, Write, Write, Rename, Drop, Drop, Replace, Restore, OffAndOn, Restart, Copy,
-        Recover, NewKey, MoveClock, MoveClock, RemoveFile, NoteTime, NoteTime, Duplicate,
+        Recover, NewKey, MoveClock, MoveClock, RemoveFile, NoteTime, NoteTime, Duplicate, BackUp,
+        BackUp,
     ]
 };
 
@@ -284,6 +286,7 @@ impl World {
                 self.was_clock_behind |= self.is_clock_wrong && error == "day-behind";
                 self.clock.set(&self.cluster, self.is_clock_wrong.then_some(error))?;
             }
+            Step::BackUp => drop(run(&self.cluster, &format!("backup --all {}", self.place))?),
             Step::RemoveFile => self.remove_file()?,
             Step::NoteTime if !self.is_clock_wrong => {
                 self.times.push((moment().await, self.living.clone()));
@@ -377,6 +380,19 @@ impl World {
         Ok(())
     }
 
+    /// No form of `restore` without `--replace` takes a client's row. Leaves `new` empty.
+    async fn check_written_stays(&self, new: &Cluster, name: &str, restore: &str) -> Result<()> {
+        create(new, name, [-1]).await?;
+        for flag in ["", "--only-missing"] {
+            let output = at_control(new, &format!("{restore} {flag}"))?;
+            assert_eq!(rows(new, name).await?, [-1], "{flag}: {output:?}");
+        }
+        for name in databases(new).await? {
+            new.client()?.drop_database(&name).await?;
+        }
+        Ok(())
+    }
+
     async fn check_all(&self, new: &Cluster, as_of: &str, expected: &State) -> Result<()> {
         for name in databases(new).await? {
             new.client()?.drop_database(&name).await?;
@@ -385,9 +401,17 @@ impl World {
         let all =
             format!("restore --all {place} --as-of {as_of} --identity {identity} --no-archives");
         let copy = if self.has_fork { self.choose_original(&all, new)? } else { String::new() };
+        if let Some(name) = expected.keys().next() {
+            self.check_written_stays(new, name, &format!("{all} {copy}")).await?;
+            // A client comes back before the restore.
+            ensure!(rows(new, name).await.is_err());
+        }
         let output = at_control(new, &format!("{all} {copy}"))?;
         let said = said(&output);
-        let back = databases(new).await?;
+        let mut back = Vec::new();
+        for name in databases(new).await? {
+            back.extend(rows(new, &name).await.is_ok().then_some(name));
+        }
 
         if !output.status.success() {
             let is_reused = as_of == "latest" && expected.keys().any(|it| self.reused.contains(it));

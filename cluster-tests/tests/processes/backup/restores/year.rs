@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use cluster_tests::tier::size;
 
+use super::gates::{gated, start_another_with, wait_for_gate};
 use super::*;
 
 const LINES_MAX: usize = 20;
@@ -13,20 +14,25 @@ type Ledger = BTreeMap<String, Vec<i64>>;
 
 struct Team {
     cluster: Cluster,
+    schema: TempDir,
     place: String,
     migrations: String,
     ledger: Ledger,
     next_row: i64,
 }
 
-/// Runs a command that must succeed briefly, and without a warning.
+/// Runs a command that must succeed without a warning. Besides a line for each database, which only
+/// scripts get, it must be brief.
 fn briefly(cluster: &Cluster, words: &str) -> Result<String> {
     let said = says(cluster, words, 0, &[])?;
-    ensure!(said.lines().count() <= LINES_MAX && !said.contains("warning:"), "{words}: {said}");
+    let results = [": restored ", ": would ", "can restore "];
+    let lines = said.lines().filter(|line| !results.iter().any(|it| line.contains(it))).count();
+    ensure!(lines <= LINES_MAX && !said.contains("warning:"), "{words}: {said}");
     Ok(said)
 }
 
 async fn read_all(cluster: &Cluster) -> Result<Ledger> {
+    wait_for_gate(cluster).await?;
     let mut found = Ledger::new();
     for name in databases(cluster).await? {
         found.insert(name.clone(), rows(cluster, &name).await?);
@@ -37,6 +43,13 @@ async fn read_all(cluster: &Cluster) -> Result<Ledger> {
 impl Team {
     fn run(&self, words: &str) -> Result<String> {
         briefly(&self.cluster, words)
+    }
+
+    /// Starts an empty cluster. A client finds it before the operator has restored anything.
+    async fn start_new(&self) -> Result<Cluster> {
+        let cluster = start_another_with(gated(1, &self.schema)?).await?;
+        ensure!(rows(&cluster, "t_template").await.is_err());
+        Ok(cluster)
     }
 
     async fn write(&mut self, name: &str) -> Result<()> {
@@ -77,6 +90,9 @@ impl Team {
             [0, 1, 2, 3].map(|it| format!("t_{}", 4 * quarter + it));
         self.migrate(quarter + 1)?;
         self.write_all().await?;
+        for which in ["main", "t_*"] {
+            run(&self.cluster, &format!("backup {which} {} --keep 2", self.place))?;
+        }
 
         for _ in 0..2 {
             if self.ledger.contains_key("trial") {
@@ -109,7 +125,7 @@ impl Team {
     async fn rehearse(&self) -> Result<()> {
         self.run("archive verify --all")?;
         settle(&self.cluster).await?;
-        let trial = start_another().await?;
+        let trial = self.start_new().await?;
         briefly(&trial, &format!("restore --all {} --as-of latest --no-archives", self.place))?;
         assert_eq!(read_all(&trial).await?, self.ledger);
         Ok(())
@@ -118,7 +134,8 @@ impl Team {
     /// Returns the lost cluster, whose directory may have the place and the migrations.
     async fn lose_cluster(&mut self) -> Result<Cluster> {
         self.cluster.kill(1)?;
-        let lost = std::mem::replace(&mut self.cluster, start_another().await?);
+        let new = self.start_new().await?;
+        let lost = std::mem::replace(&mut self.cluster, new);
         let all = format!("restore --all {} --as-of latest", self.place);
         self.run(&format!("{all} --dry-run"))?;
         self.run(&all)?;
@@ -130,12 +147,13 @@ impl Team {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_command_of_an_ordinary_year_works_as_written() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
+    let schema = tempfile::tempdir()?;
+    let cluster = Cluster::start_with(gated(1, &schema)?).await?;
+    let ledger = Ledger::from([("main".to_owned(), wait_for_gate(&cluster).await?)]);
     let place = cluster.scratch("place");
     let folder = cluster.scratch("migrations");
     let migrations = folder.clone();
-    let mut team =
-        Team { cluster, place: place.clone(), migrations, ledger: Ledger::new(), next_row: 0 };
+    let mut team = Team { cluster, schema, place: place.clone(), migrations, ledger, next_row: 0 };
     team.run("cluster name production")?;
     team.run(&format!("archive on --all {place} --except cache"))?;
     team.run("user add app --role t_*=write")?;

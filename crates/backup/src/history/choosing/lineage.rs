@@ -5,6 +5,7 @@
 
 use quire_base::DatabaseId;
 
+use crate::format::Header;
 use crate::history::facts::{Facts, Known, Origin};
 use crate::history::line::Line;
 use crate::history::name::Link;
@@ -58,6 +59,29 @@ impl Line {
     pub fn end_ms(&self) -> u64 {
         let end = self.end.filter(|end| end.version == self.last_version());
         end.map_or_else(|| self.latest_ms(), |end| end.time.ms)
+    }
+
+    /// Returns the index of the last log entry that it covers, if the survey has read that.
+    pub fn end_index(&self) -> Option<u64> {
+        self.end.map(|end| end.index.saturating_sub(1))
+    }
+
+    /// True when no copy of its cluster has written another history.
+    pub fn is_unforked(&self) -> bool {
+        !self.is_forked && self.disputed_from.is_none()
+    }
+
+    /// True when `backup` is a later version in the one history of its database.
+    pub fn is_continued_by(&self, backup: &Header) -> bool {
+        (backup.cluster.as_deref(), backup.database_id) == (Some(self.cluster()), Some(self.id()))
+            && backup.version > self.last_version()
+            && self.is_unforked()
+    }
+
+    /// True when its cluster was recovered or restored from `cluster`.
+    pub fn is_heir_of(&self, cluster: &str) -> bool {
+        let mut predecessors = self.facts.iter().flat_map(|it| &it.restored_from);
+        self.descends_from(cluster) || predecessors.any(|it| it.cluster == cluster)
     }
 
     /// True when its last version is known to have this digest.

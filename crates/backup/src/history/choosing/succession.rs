@@ -1,8 +1,9 @@
 //! Tells the cluster that has taken the place of a lost one from a second cluster beside it.
 //!
 //! A restore of all databases notes its *predecessor* in the new cluster, unless it is a trial. That
-//! cluster is the *successor* if no other one has the same predecessor, if it has no other name,
-//! and if the predecessor has written no database since. Anything else needs the operator's choice.
+//! cluster is the *successor* if it has no other name, and if the predecessor has written no database
+//! since. Of several such clusters, only one may have commits of its own: it succeeds the others
+//! too. Anything else needs the operator's choice.
 //!
 //! *Invariant*: a successor has its own ids and versions. So a restore takes the lines of one of
 //! the two clusters, and never joins them.
@@ -14,7 +15,7 @@ use quire_base::DatabaseName;
 
 use super::as_of::AsOf;
 use super::survey::Survey;
-use crate::history::facts::{Known, Origin, Predecessor};
+use crate::history::facts::{Facts, Known, Origin, Predecessor};
 use crate::history::line::Line;
 
 /// What a place knows of one cluster.
@@ -22,6 +23,8 @@ pub struct Claim<'a> {
     pub cluster: &'a str,
     pub name: Option<&'a str>,
     pub restored_from: &'a [Predecessor],
+    /// True if it has more than its restore has brought.
+    pub is_written: bool,
 }
 
 /// Returns the successor of each cluster that has one, with the time at which it took over.
@@ -38,12 +41,20 @@ pub fn successors<'a>(
     }
 
     let mut found = BTreeMap::new();
-    for (cluster, claims) in claims {
-        let [(claim, predecessor)] = claims[..] else { continue };
+    for (cluster, mut claims) in claims {
         let name = clusters.iter().find(|it| it.cluster == cluster).and_then(|it| it.name);
-        let has_other_name = claim.name.is_some() && claim.name != name;
-        if !has_other_name && !has_gone_on(predecessor) {
-            found.insert(cluster, (claim.cluster, predecessor.since_ms));
+        claims.sort_by_key(|(claim, predecessor)| (claim.is_written, predecessor.since_ms));
+        let Some(((last, predecessor), discarded)) = claims.split_last() else { continue };
+        let has_other_name = last.name.is_some() && last.name != name;
+        let has_rival = discarded.iter().any(|(claim, _)| claim.is_written);
+        if has_other_name || has_rival || has_gone_on(predecessor) {
+            continue;
+        }
+
+        let mut before = cluster;
+        for (claim, own) in &claims {
+            found.insert(before, (claim.cluster, own.since_ms.min(predecessor.since_ms)));
+            before = claim.cluster;
         }
     }
     found
@@ -123,6 +134,32 @@ impl Survey {
         left
     }
 
+    /// False only if the place shows that no client has changed what the restore has brought.
+    fn is_written(&self, facts: &Facts) -> bool {
+        let lines = self.lines_in(&facts.cluster);
+        let is_changed = |known: &Known| {
+            let first = lines.iter().find(|it| it.id() == known.id).map(|it| it.first_version());
+            let last = lines.iter().rfind(|it| it.id() == known.id).map(|it| it.last_version());
+            let version = last.max(facts.archived.get(&known.id).copied());
+            let is_as_restored =
+                known.origin == Some(Origin::Imported) && version <= first.max(Some(1));
+            let has_no_commit = known.is_empty || known.is_unwritten || version == Some(0);
+            !is_system(&known.name) && !is_as_restored && !has_no_commit
+        };
+        facts.databases.iter().any(is_changed)
+    }
+
+    /// Returns the last cluster that has gone on from `cluster`, which may be itself.
+    pub fn last_heir<'a>(&'a self, cluster: &'a str) -> &'a str {
+        let follows = |earlier: &str, later: &Facts| {
+            later.descends_from(earlier) || self.succeeded_ms(earlier, &later.cluster).is_some()
+        };
+        let heirs = self.facts.values().filter(|it| follows(cluster, it));
+        let mut last =
+            heirs.filter(|it| !self.facts.values().any(|next| follows(&it.cluster, next)));
+        last.next().map_or(cluster, |it| &it.cluster)
+    }
+
     pub(super) fn add_successions(&mut self) {
         let mut claims = Vec::new();
         for facts in self.facts.values() {
@@ -131,6 +168,7 @@ impl Survey {
                 cluster: &facts.cluster,
                 name,
                 restored_from: &facts.restored_from,
+                is_written: self.is_written(facts),
             });
         }
         let direct = successors(&claims, |it| self.has_gone_on(it));
@@ -216,11 +254,16 @@ mod tests {
             since_ms: 5,
             is_partial: false,
         }];
-        let heir = |cluster, name| Claim { cluster, name, restored_from: &from_a };
+        let heir =
+            |cluster, name| Claim { cluster, name, restored_from: &from_a, is_written: true };
         let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
-            clusters.push(Claim { cluster: "a", name: Some("production"), restored_from: &[] });
-            successors(&clusters, |_| has_gone_on).get("a").map(|(it, _)| (*it).to_owned())
+            clusters.push(Claim { restored_from: &[], ..heir("a", Some("production")) });
+            let found = successors(&clusters, |_| has_gone_on);
+            let next = |cluster: &&str| found.get(cluster).map(|(it, _)| *it);
+            std::iter::successors(next(&"a"), next).last().map(str::to_owned)
         };
+        let discarded = Claim { is_written: false, ..heir("c", None) };
+        assert_eq!(successor(vec![heir("b", None), discarded], false).as_deref(), Some("b"));
 
         assert_eq!(successor(vec![heir("b", Some("production"))], false).as_deref(), Some("b"));
         assert_eq!(successor(vec![heir("b", None)], false).as_deref(), Some("b"));

@@ -88,6 +88,12 @@ impl Survey {
         Survey::read(archive, Some(name)).await
     }
 
+    /// True when the place has no file of any archive.
+    pub fn is_empty(&self) -> bool {
+        let has_no_faults = self.unread_facts.is_empty() && self.unread_directories.is_empty();
+        self.lines.is_empty() && self.facts.is_empty() && has_no_faults
+    }
+
     /// Fails if a directory could not be read. It may be that of the wanted database.
     pub fn require_directories(mut self) -> Result<Survey> {
         match self.unread_directories.pop_first() {

@@ -11,12 +11,13 @@ use bytesize::ByteSize;
 use tokio::sync::OnceCell;
 
 use quire_backup::encryption::{self, Recipients};
+use quire_backup::inventory::{Inventory, Listed};
 use quire_backup::listing::{self, Found};
 use quire_backup::retention::Retention;
 use quire_backup::{self as backup, Header, Place};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::wire::code;
-use quire_client::{Client, Digest, DriverError};
+use quire_client::{Client, Digest, DriverError, Dump};
 use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
@@ -43,11 +44,11 @@ pub(super) async fn run(
     let spool = (destination == piped::NAME).then(Spool::for_output).transpose()?;
     let place = Place::parse(spool.as_ref().map_or(destination, |spool| &spool.path)).await?;
     let is_file = spool.is_some() || names_file(destination);
-    let to = Recipients::parse(&args.encrypt_to)?;
+    let mut to = Recipients::parse(&args.encrypt_to)?;
+    let is_encrypted = destination.ends_with(encryption::SUFFIX);
     if is_file {
-        let is_encrypted = destination.ends_with(encryption::SUFFIX);
         ensure!(
-            spool.is_some() || is_encrypted != to.is_empty(),
+            spool.is_some() || is_encrypted || to.is_empty(),
             "a file ends in .zst.age with --encrypt-to, and else in .zst"
         );
         let is_one = database.is_some() && args.keep.is_none();
@@ -67,6 +68,20 @@ pub(super) async fn run(
         Some(name) if set.is_none() => vec![name.to_owned()],
         _ => client.databases().await?,
     };
+    if to.is_empty() && (!is_file || is_encrypted) {
+        to = match cluster_keys(&client, args.at.as_deref()).await {
+            Ok(keys) => keys,
+            // A node of libdqlite has no keys, and cannot be asked for them.
+            Err(_) if !is_file && !has_encrypted(&place, &names).await? => Recipients::default(),
+            Err(error) => {
+                return Err(error.context("cannot read the cluster's keys: give --encrypt-to"));
+            }
+        };
+        ensure!(
+            !is_file || !to.is_empty(),
+            "the cluster has no keys: a file ends in .zst.age with --encrypt-to, and else in .zst"
+        );
+    }
     // Only the leader answers this, and a backup from one member must work without a leader.
     let named = match args.at {
         Some(_) => None,
@@ -75,13 +90,49 @@ pub(super) async fn run(
     let given_name = named.and_then(|it| Some(it["name"].as_str()?.to_owned()));
     let cluster = OnceCell::new();
     let shows_progress = set.is_none();
-    let copier =
-        Copier { args, client, place, is_file, spool, to, cluster, given_name, shows_progress };
+    let copied = RefCell::default();
+    let copier = Copier {
+        args,
+        client,
+        place,
+        is_file,
+        spool,
+        to,
+        cluster,
+        given_name,
+        shows_progress,
+        copied,
+    };
 
-    let Some(set) = set else { return back_up_in_turn(&copier, &names, database.is_none()).await };
-    names.retain(|name| set.contains(name));
-    names.sort();
-    back_up_set(&copier, &set, &names).await
+    if let Some(set) = &set {
+        names.retain(|name| set.contains(name));
+        names.sort();
+        back_up_set(&copier, set, &names).await?;
+    } else {
+        back_up_in_turn(&copier, &names, database.is_none()).await?;
+    }
+    match set.or(database.is_none().then(DatabaseSet::all)) {
+        Some(set) => copier.write_list(&set).await,
+        None => Ok(()),
+    }
+}
+
+/// Returns the public keys for which the cluster encrypts.
+async fn cluster_keys(client: &Client, at: Option<&str>) -> Result<Recipients> {
+    let path = if at.is_some() { "/encryption?local" } else { "/encryption" };
+    let keys = look_up(client, at, path).await?["recipients"].take();
+    Recipients::parse(&serde_json::from_value::<Vec<String>>(keys)?)
+}
+
+/// True when the last backup of one of these databases is encrypted.
+async fn has_encrypted(place: &Place, names: &[String]) -> Result<bool> {
+    for name in names {
+        let backups = listing::backups(place, &DatabaseName::new(name)?).await?;
+        if backups.last().is_some_and(|it| it.file.to_string().ends_with(encryption::SUFFIX)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 async fn back_up_in_turn(copier: &Copier<'_>, names: &[String], is_all: bool) -> Result<()> {
@@ -151,6 +202,8 @@ struct Copier<'a> {
     given_name: Option<String>,
     /// A set has one bar for all its databases.
     shows_progress: bool,
+    /// What each name had when it was copied.
+    copied: RefCell<BTreeMap<String, Digest>>,
 }
 
 fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
@@ -180,7 +233,7 @@ impl Copier<'_> {
             return Ok((id, Outcome::Unchanged));
         }
 
-        let (mut dump, digest) = client.backup(name).await.map_err(|it| explain_for(name, it))?;
+        let (mut dump, digest) = self.begin_copy(name).await?;
         if digest.pages == 0 && !*is_file {
             // Its backups would push useful ones out, if a client's Open created it after a drop.
             say(format_args!("{name} is empty, and gets no backup"));
@@ -221,11 +274,40 @@ impl Copier<'_> {
         Ok((digest.database, Outcome::Made))
     }
 
+    async fn begin_copy(&self, name: &str) -> Result<(Dump, Digest)> {
+        let (dump, digest) = self.client.backup(name).await.map_err(|it| explain_for(name, it))?;
+        self.copied.borrow_mut().insert(name.to_owned(), digest);
+        Ok((dump, digest))
+    }
+
+    /// Leaves the list of `set`, after each of its databases was copied.
+    async fn write_list(&self, set: &DatabaseSet) -> Result<()> {
+        let copied = self.copied.take();
+        // The names were listed just before the first copy.
+        let log_index = copied.values().map(|it| it.log_index).min();
+        let Some((cluster, log_index)) = self.cluster.get().zip(log_index) else { return Ok(()) };
+
+        // A caller who sees only some of the databases would declare the others dropped.
+        let path = format!("/caller?prefix={}&limit=1", set.prefix());
+        if look_up(&self.client, self.args.at.as_deref(), &path).await?["reads_all"] != true {
+            return Ok(());
+        }
+
+        let listed = |(name, it): (String, Digest)| Listed {
+            id: it.database,
+            name,
+            version: if it.pages == 0 { 0 } else { it.version },
+        };
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
+        let databases = copied.into_iter().map(listed).collect();
+        Inventory::new(cluster.clone(), set, now, log_index, databases).write(&self.place).await
+    }
+
     /// Returns the database's id if the newest of `earlier` can stand for a new backup.
     async fn id_if_unchanged(&self, name: &str, earlier: &[Found]) -> Result<Option<DatabaseId>> {
         let Some(newest) = earlier.last() else { return Ok(None) };
         // Unlike a request for the digest, this one makes sure that the member is up to date.
-        let (dump, digest) = self.client.backup(name).await.map_err(|it| explain_for(name, it))?;
+        let (dump, digest) = self.begin_copy(name).await?;
         drop(dump);
         let header = self.header_of(name, &digest, u32::try_from(PAGE_SIZE)?).await?;
         Ok(listing::is_unchanged(newest, &header, &self.to).await?.then_some(digest.database))
@@ -241,6 +323,7 @@ impl Copier<'_> {
         }
         header.cluster_name.clone_from(&self.given_name);
         header.database_id = Some(digest.database);
+        header.log_index = Some(digest.log_index);
         Ok(header)
     }
 

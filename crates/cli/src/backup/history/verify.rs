@@ -21,7 +21,7 @@ use super::absolute;
 use super::past::{self, Flushed};
 use super::settings::Archived;
 use crate::api::{Api, text};
-use crate::backup::brief::{Brief, LISTED_MAX};
+use crate::backup::brief::{Brief, lists_each};
 use crate::backup::room::{AT_ONCE, Room};
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of};
 use crate::data::sets::{self, progress_bar};
@@ -134,7 +134,7 @@ impl<'a> Check<'a> {
     async fn lines(&mut self, lines: Vec<&mut Line>) -> Result<()> {
         let names = lines.iter().map(|it| it.database()).filter(|it| *it != SYSTEM);
         let databases = BTreeSet::from_iter(names).len();
-        let is_listed = databases <= LISTED_MAX || self.is_verbose;
+        let is_listed = lists_each(databases, self.is_verbose);
         let progress = progress_bar(lines.len());
         for line in &lines {
             self.currency(line);

@@ -16,7 +16,7 @@ use tokio::sync::Semaphore;
 
 use quire_backup::encryption::Identities;
 use quire_backup::history::Predecessor;
-use quire_base::limits;
+use quire_base::{DatabaseSet, limits};
 use quire_client::Client;
 
 use super::Request;
@@ -26,7 +26,7 @@ use super::report::Report;
 use super::running::Running;
 use super::source::{SETTINGS, Saved, Settings, Source};
 use crate::api::{Api, Unanswered};
-use crate::backup::brief::LISTED_MAX;
+use crate::backup::brief::lists_each;
 use crate::backup::history::settings::{self, Changes};
 use crate::backup::room::{AT_ONCE, Room};
 use crate::data::sets::{progress_bar, some_of};
@@ -58,7 +58,7 @@ pub(super) async fn apply(
     running: Option<&Running>,
     keys: &Identities,
 ) -> Result<()> {
-    let Plan { steps, done, settings, without_keys, doubts } = plan;
+    let Plan { steps, done, settings, keys: recipients, without_keys, doubts } = plan;
     let mut report = Report::begin(request, doubts, done.len())?;
     let nothing = Running::default();
     let applier = Applier {
@@ -78,6 +78,9 @@ pub(super) async fn apply(
         Some(settings) => Some(unless_interrupted(applier.restore_keys(settings)).await),
         None => None,
     };
+    if !recipients.is_empty() {
+        unless_interrupted(applier.set_keys(recipients)).await.map_err(Unchanged)?;
+    }
     let has_keys = matches!(&changes, Some(Ok(changes)) if changes.is_encryption_sound());
     if let Some(doubt) = without_keys.filter(|_| !has_keys) {
         return Err(Unchanged(anyhow!("{doubt}")).into());
@@ -115,13 +118,23 @@ impl<'a> Applier<'a> {
         Changes::begin(&self.api, &self.client, &settings.archived, request).await
     }
 
+    async fn set_keys(&self, recipients: &[String]) -> Result<()> {
+        let is_dry_run = self.request.args.dry_run;
+        if !is_dry_run {
+            self.api.call(Method::PUT, "/encryption", json!({ "recipients": recipients })).await?;
+        }
+        let verb = if is_dry_run { "would set" } else { "set" };
+        say(format_args!("{verb} encryption for {}", recipients.join(", ")));
+        Ok(())
+    }
+
     /// Returns the databases that are back. Fails if the restore cannot go on.
     async fn restore_databases<'s>(
         &self,
         steps: &[&'s Saved],
         report: &mut Report<'_>,
     ) -> Result<Vec<&'s Saved>> {
-        let is_listed = steps.len() <= LISTED_MAX || self.request.args.verbose;
+        let is_listed = lists_each(steps.len(), self.request.args.verbose);
         let progress = progress_bar(steps.len());
         let mut restored = Vec::new();
         let mut end = None;
@@ -239,9 +252,11 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Names the databases of a set that stay as they are.
+    /// Names the databases that stay as they are.
     fn note_unrestored(&self, back: &[&Saved], report: &mut Report<'_>) {
-        let Some(set) = self.request.set() else { return };
+        let all = DatabaseSet::all();
+        let is_partial = self.request.args.only_missing;
+        let Some(set) = self.request.set().or(is_partial.then_some(&all)) else { return };
         let back: BTreeSet<&str> = back.iter().map(|it| it.name.as_str()).collect();
         let mut names: Vec<String> = self.running.databases.keys().cloned().collect();
         names.retain(|name| set.contains(name) && !back.contains(name.as_str()));

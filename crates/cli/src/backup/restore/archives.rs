@@ -4,6 +4,8 @@
 //! *Invariant*: it fails while the cluster or a fork is unclear. Any doubt about one of several
 //! databases is only noted.
 
+mod backups;
+mod fresh;
 mod missing;
 mod settings;
 
@@ -14,15 +16,15 @@ use anyhow::{Result, anyhow, ensure};
 use hyper::Method;
 use serde_json::Value as Json;
 
-use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, AsOf, Choice, Line, Plan, Scope, Survey, Unclear, show_time};
+use quire_backup::{Place, listing};
 use quire_base::DatabaseName;
 
+use super::Request;
 use super::doubts::{Doubt, Kind};
-use super::running::read_identity;
+use super::running::{read_identity, written_names};
 use super::source::{End, Files, Saved, Source};
-use super::{Request, later};
 use crate::api::{Api, unless_refused};
 use crate::backup::history::past::{self, list_readings};
 use crate::backup::history::settings::{Archived, is_among};
@@ -34,10 +36,12 @@ const COMPLETED_ALONE_MAX: usize = 20;
 const UNSEPARATED: &str = "this place fits several histories, and does not show all that each copy \
     of the cluster has written or dropped: check each database with `quire history`";
 
+/// `cluster` stands for `--from-cluster`, if the backups have settled that already.
 pub(super) async fn one(
     request: &Request<'_>,
     name: &DatabaseName,
     as_of: AsOf,
+    cluster: Option<&str>,
     keys: &Identities,
 ) -> Result<Source> {
     let args = request.args;
@@ -45,7 +49,7 @@ pub(super) async fn one(
         database: name,
         place: request.place,
         as_of,
-        from_cluster: args.from_cluster.as_deref(),
+        from_cluster: cluster.or(args.from_cluster.as_deref()),
         lines: &args.past.line,
         // A new cluster's own last version is seldom what an operator wants back.
         is_own_meant: request.place.is_none() && as_of != AsOf::Latest,
@@ -55,16 +59,12 @@ pub(super) async fn one(
     let past::Chosen { line, version, earlier, notes } = wanted.choose(&args.cluster.api()).await?;
 
     let mut doubts: Vec<_> = notes.into_iter().map(|it| Doubt::new(Kind::Remark, it)).collect();
-    if let (Some(place), AsOf::Latest) = (request.place, as_of) {
-        let later = later::than_line(&Place::parse(place).await?, name, &line).await;
-        doubts.extend(later.map(|why| Doubt::new(Kind::LaterBackup, why)));
-        if !line.has_facts() {
-            let text = format!(
-                "this place has no list of that cluster's databases, so nothing shows whether it \
-                 has lost later files of {name}"
-            );
-            doubts.push(Doubt::new(Kind::NoList, text));
-        }
+    if request.place.is_some() && as_of == AsOf::Latest && !line.has_facts() {
+        let text = format!(
+            "this place has no list of that cluster's databases, so nothing shows whether it has \
+             lost later files of {name}"
+        );
+        doubts.push(Doubt::new(Kind::NoList, text));
     }
 
     let mut saved = saved_of(name, &line, version, as_of == AsOf::Latest, earlier);
@@ -83,7 +83,7 @@ pub(super) async fn one(
 }
 
 /// `is_end` is true if the version is the wanted one only because the archive has no later one.
-fn saved_of(
+pub(super) fn saved_of(
     name: &DatabaseName,
     line: &Line,
     version: u64,
@@ -135,9 +135,20 @@ struct Several<'a> {
     lines: BTreeMap<u64, Vec<&'a Line>>,
 }
 
+/// Takes `cluster` as [`one`] does.
 pub(super) async fn several(
     request: &Request<'_>,
     as_of: AsOf,
+    cluster: Option<&str>,
+    keys: &Identities,
+) -> Result<Source> {
+    fresh::await_files(async || survey_several(request, as_of, cluster, keys).await).await
+}
+
+async fn survey_several(
+    request: &Request<'_>,
+    as_of: AsOf,
+    cluster: Option<&str>,
     keys: &Identities,
 ) -> Result<Source> {
     ensure!(
@@ -148,16 +159,13 @@ pub(super) async fn several(
     let api = args.cluster.api();
     let place = Place::parse(request.place.unwrap_or_default()).await?;
     let own = read_identity(&api).await?;
-    let mut existing = BTreeSet::new();
-    if args.only_missing {
-        existing.extend(args.cluster.client()?.databases().await?);
-    }
+    let existing = if args.only_missing { written_names(request).await? } else { BTreeSet::new() };
     let scope = Scope {
         as_of,
-        from_cluster: args.from_cluster.as_deref(),
+        from_cluster: cluster.or(args.from_cluster.as_deref()),
         own: Some(&own.cluster),
         lines: &args.past.line,
-        allows_stale: args.allow_stale,
+        allows_stale: request.accepts_stale(),
         may_continue: request.is_all() && !args.replace,
     };
     let explain = |error: anyhow::Error| {
@@ -167,6 +175,18 @@ pub(super) async fn several(
 
     let is_completed = complete_archives(&api, request).await?;
     let whole = Survey::read(&place, None).await?;
+    // No live database is set back to a backup that the operator has not asked for.
+    let takes_backups =
+        |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
+    if whole.is_empty() && takes_backups("") && !listing::databases(&place).await?.is_empty() {
+        let mut source = super::backups::several(request, &place, keys).await?;
+        if takes_backups(&source.cluster) {
+            let text = format!("{place} has only backups, so no users or settings come back");
+            source.doubts.push(Doubt::new(Kind::Remark, text));
+            return Ok(source);
+        }
+    }
+
     let copy = whole.copy_for(&scope).map_err(explain)?;
     let of_copy = match &copy {
         Some(copy) => Some(whole.read_copy(&place, copy).await?),
@@ -203,7 +223,9 @@ pub(super) async fn several(
     let plan = &plan;
     let several =
         Several { request, keys, as_of, existing, place, survey, plan, has_current_facts, lines };
-    several.fill(&mut source).await?;
+    // Either side of a fork may have made a backup.
+    let takes_backups = takes_backups(&plan.cluster) && !source.is_chosen;
+    several.fill(&mut source, takes_backups).await?;
     Ok(source)
 }
 
@@ -257,7 +279,7 @@ impl Several<'_> {
         self.lines.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    async fn fill(&self, source: &mut Source) -> Result<()> {
+    async fn fill(&self, source: &mut Source, takes_backups: bool) -> Result<()> {
         self.note_unused(&mut source.doubts);
         let archived = self.read_settings(source).await;
         for (name, choice) in self.targets() {
@@ -270,7 +292,9 @@ impl Several<'_> {
         }
 
         self.add_missing(source, archived.as_ref()).await;
-        self.add_later_backups(source).await;
+        let passed_on =
+            if takes_backups { self.add_backups(source).await? } else { BTreeSet::new() };
+        source.kept = self.find_kept();
         self.note_ends(source, archived.as_ref());
         source.known_ids = self.known_ids();
         let system = self.plan.targets.get(SYSTEM);
@@ -279,7 +303,7 @@ impl Several<'_> {
             source.doubts.push(Doubt::about(about, Kind::Lacking, UNSEPARATED));
         }
         if let Some(archived) = archived.filter(|_| self.request.is_all()) {
-            self.add_settings(source, archived).await;
+            self.add_settings(source, archived, passed_on).await;
         }
         Ok(())
     }
@@ -339,19 +363,18 @@ impl Several<'_> {
         source.doubts.push(Doubt::new(Kind::Remark, text));
     }
 
-    async fn add_later_backups(&self, source: &mut Source) {
-        // A cluster that still runs goes on making backups, and so does the other side of a fork.
-        let are_expected = source.is_completed || source.is_chosen;
-        if self.as_of != AsOf::Latest || self.request.args.allow_stale || are_expected {
-            return;
-        }
-        let later = later::than_plan(&self.place, self.survey, self.plan, |it| self.wants(it));
-        for (name, why) in later.await {
-            let text =
-                format!("{why}: restore it with --into, and compare (or give --allow-stale)");
-            let about = format!("the last commits of {name}");
-            source.doubts.push(Doubt::about(about, Kind::LaterBackup, text));
-        }
+    /// Returns the saved databases that `--only-missing` has kept out of the plan.
+    fn find_kept(&self) -> Vec<(String, u64)> {
+        let facts = self.survey.facts.get(&self.plan.cluster);
+        let mut known = Vec::from_iter(facts.into_iter().flat_map(|it| &it.databases));
+        known.retain(|it| {
+            let is_skipped = self.request.covers(&it.name) && self.existing.contains(&it.name);
+            let is_saved = self.lines_of(it.id).iter().any(|line| line.last_version() > 0);
+            is_skipped
+                && it.until_ms.is_none()
+                && (is_saved || !it.is_empty && it.keep_ms.is_some())
+        });
+        known.into_iter().map(|it| (it.name.clone(), it.id)).collect()
     }
 
     /// A database that the list lacks was made after the list was written.

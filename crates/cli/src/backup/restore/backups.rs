@@ -1,26 +1,30 @@
 //! The survey of backups: one file, or a directory with a directory for each database.
 
 mod choice;
+mod lists;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use futures::{StreamExt as _, stream};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Survey, show_time};
+use quire_backup::history::{Line, Survey};
+use quire_backup::listing::Backup;
 use quire_backup::{BackupReader, Header, Place, listing};
-use quire_base::DatabaseName;
+use quire_base::{DatabaseId, DatabaseName};
 
 use super::Request;
 use super::doubts::{Doubt, Kind};
-use super::source::{Saved, Source, Unsaved};
+use super::source::{Files, Saved, Source, Unsaved};
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::identity::Identity;
 use crate::backup::room::AT_ONCE;
-use crate::data::sets::some_of;
-use choice::{Asked, Candidates};
+use choice::Asked;
+pub(super) use choice::{Candidate, Candidates};
+pub(super) use lists::Lists;
 
 /// Finds the file that the command names, or the database's newest backup in that directory.
 pub(super) async fn one(
@@ -47,11 +51,7 @@ pub(super) async fn one(
         ),
         Err(error) => return Err(error),
     };
-    let mut source = choose(request, &place, vec![found]).await?;
-    if let Ok(survey) = Survey::read_one(&place, name.as_str(), &[]).await {
-        source.doubts.extend(doubt_about_archives(&place, &survey, |_| true));
-    }
-    Ok(source)
+    choose(request, &place, vec![found], &Lists::default()).await
 }
 
 async fn read_file(
@@ -77,16 +77,19 @@ async fn read_file(
         cluster_name: cluster_name.clone(),
         saved: vec![Saved::of_backup(request.target_of(name), file, header, reader.is_encrypted())],
         doubts,
+        is_chosen: true,
         ..Source::default()
     })
 }
 
-/// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
-pub(super) async fn several(request: &Request<'_>) -> Result<Source> {
-    let place = Place::parse(request.place.unwrap_or_default()).await?;
-    let mut names = listing::databases(&place).await?;
+/// Reads the headers under each name that the command covers. Also returns why some cannot be listed.
+pub(super) async fn find_all(
+    request: &Request<'_>,
+    place: &Place,
+) -> Result<(Vec<Candidates>, Vec<Doubt>)> {
+    let mut names = listing::databases(place).await?;
     names.retain(|name| request.covers(name.as_str()));
-    let searches = stream::iter(names.clone()).map(|name| Candidates::find(&place, name));
+    let searches = stream::iter(names.clone()).map(|name| Candidates::find(place, name));
     let results: Vec<_> = searches.buffered(AT_ONCE).collect().await;
 
     let mut found = Vec::new();
@@ -97,6 +100,47 @@ pub(super) async fn several(request: &Request<'_>) -> Result<Source> {
             Err(error) => unlisted.push(Doubt::about(name, Kind::Lacking, format!("{error:#}"))),
         }
     }
+    Ok((found, unlisted))
+}
+
+/// Returns the last backup of each database of `cluster`, under whichever name.
+pub(super) fn newest_by_id<'a>(
+    found: &'a [Candidates],
+    cluster: &str,
+) -> BTreeMap<DatabaseId, (&'a Candidates, &'a Candidate)> {
+    let mut all = Vec::new();
+    for candidates in found {
+        let is_own = |it: &&Candidate| {
+            it.header.cluster.as_deref() == Some(cluster)
+                && it.header.database == candidates.name.as_str()
+        };
+        all.extend(candidates.all.iter().filter(is_own).map(|it| (candidates, it)));
+    }
+    all.sort_by_key(|(_, it)| (it.header.version, it.header.log_index, it.backup.taken));
+    all.into_iter().filter_map(|it| Some((it.1.header.database_id?, it))).collect()
+}
+
+/// True when another cluster has made this backup, which may have gone on from the end of `line`.
+pub(super) fn may_succeed(backup: &Backup, header: &Header, line: &Line) -> bool {
+    let is_namesake =
+        header.cluster_name.as_deref().is_some_and(|it| line.cluster_name() == Some(it));
+    let is_heir = header.restored_from.iter().any(|it| it.cluster == line.cluster());
+    // Only clocks can order the files of two clusters.
+    header.cluster.as_deref() != Some(line.cluster())
+        && (is_namesake || (is_heir && header.cluster_name.is_none()))
+        && header.database == line.database()
+        && backup.taken > UNIX_EPOCH + Duration::from_millis(line.end_ms())
+        && !line.ends_with(header.digest)
+}
+
+/// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
+pub(super) async fn several(
+    request: &Request<'_>,
+    place: &Place,
+    keys: &Identities,
+) -> Result<Source> {
+    let lists = Lists::read(place).await?;
+    let (found, mut unlisted) = find_all(request, place).await?;
     if found.is_empty() {
         let of = request.set().filter(|it| !it.is_all()).map(|it| format!(" of {it}"));
         return Err(match unlisted.first() {
@@ -108,26 +152,64 @@ pub(super) async fn several(request: &Request<'_>) -> Result<Source> {
         });
     }
 
-    let mut source = choose(request, &place, found).await?;
-    if let Place::Local(path) = &place {
+    let mut source = choose(request, place, found, &lists).await?;
+    if let Place::Local(path) = place {
         unlisted.extend(find_emptied(request, path)?);
     }
     source.unsaved.extend(unlisted.into_iter().map(Unsaved::of));
-    // The backups do not depend on the archives, so a fault there must not keep them away.
-    if let Ok(survey) = Survey::read(&place, None).await {
-        source.doubts.extend(doubt_about_archives(&place, &survey, |name| request.covers(name)));
-        add_without_backup(request, &mut source, &survey);
+
+    let headers = source.saved.iter().filter_map(|it| match &it.files {
+        Files::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
+        Files::Line { .. } => None,
+    });
+    let holders = BTreeMap::from_iter(headers);
+    lists.add_lacking(request, &mut source, |list, listed| {
+        holders.get(&listed.name).is_some_and(|it| {
+            it.cluster.as_ref() == Some(&list.inventory.cluster)
+                && !list.inventory.is_later_than(it)
+        })
+    });
+    // A predecessor's backup must not stand for a database whose own backups are lost.
+    let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.doubt.about.clone()));
+    source.saved.retain(|it| !failed.contains(it.name.as_str()));
+
+    let is_all_gone = source.saved.is_empty() && source.unsaved.is_empty();
+    if is_all_gone && source.doubts.iter().any(|it| it.kind == Kind::LeftOut) {
+        let text = "all were dropped before the last run of backups: restore each by its name";
+        source.doubts.push(Doubt::about("the databases", Kind::Lacking, text));
     }
+    source.keys = last_keys(&source.saved, keys).await;
     Ok(source)
 }
 
-async fn choose(request: &Request<'_>, place: &Place, found: Vec<Candidates>) -> Result<Source> {
+/// Returns the public keys of those of `keys` that open the last of the backups.
+async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String> {
+    let files = saved.iter().filter_map(|it| match &it.files {
+        Files::Backup { file, taken_ms, .. } => Some((taken_ms, it.is_encrypted, file)),
+        Files::Line { .. } => None,
+    });
+    let Some((_, true, file)) = files.max_by_key(|it| (it.0, it.1)) else { return Vec::new() };
+    let mut fitting = Vec::new();
+    for (public, private) in keys.each() {
+        if BackupReader::open_with(file, &private).await.is_ok() {
+            fitting.push(public.to_owned());
+        }
+    }
+    fitting
+}
+
+async fn choose(
+    request: &Request<'_>,
+    place: &Place,
+    found: Vec<Candidates>,
+    lists: &Lists,
+) -> Result<Source> {
     let cluster = request.args.from_cluster.as_deref();
     let own = match cluster {
         Some(_) => Identity::read(&request.args.cluster.api()).await.ok(),
         None => None,
     };
-    choice::choose(request, place, found, Asked { cluster, own: own.as_ref() })
+    choice::choose(request, place, found, lists, Asked { cluster, own: own.as_ref() })
 }
 
 /// Finds the databases of which only an empty directory is left, or a link to a missing one.
@@ -147,7 +229,7 @@ fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Doubt>> {
 }
 
 /// The archives in a place list all databases of their cluster. Adds each one without a backup.
-fn add_without_backup(request: &Request<'_>, source: &mut Source, survey: &Survey) {
+pub(super) fn add_without_backup(request: &Request<'_>, source: &mut Source, survey: &Survey) {
     let Some(facts) = survey.facts.get(&source.cluster) else { return };
     let saved = source.saved.iter().map(|it| it.name.to_string());
     let settled: BTreeSet<String> =
@@ -166,26 +248,10 @@ fn add_without_backup(request: &Request<'_>, source: &mut Source, survey: &Surve
             (Kind::Unarchived, "this place has no file of it (--allow-unarchived accepts that)")
         };
         let doubt = Doubt::about(name, kind, text);
-        source.unsaved.push(Unsaved { id: Some(known.id), doubt, may_stay: !known.is_empty });
+        source.unsaved.push(Unsaved {
+            id: Some(known.id),
+            may_stay: !known.is_empty,
+            ..Unsaved::of(doubt)
+        });
     }
-}
-
-/// Names the continuous archives beside the backups. They usually have later commits.
-fn doubt_about_archives(
-    place: &Place,
-    survey: &Survey,
-    is_wanted: impl Fn(&str) -> bool,
-) -> Option<Doubt> {
-    let end_ms = survey.lines.iter().map(|line| line.end_ms()).max()?;
-    let living = survey.lines.iter().filter(|line| !line.is_dropped()).map(|line| line.database());
-    let names: BTreeSet<&str> = living.filter(|it| is_wanted(it)).collect();
-    let names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-
-    let text = format!(
-        "this takes the backups, but {place} also has continuous archives of {}, up to {}: add \
-         `--as-of latest` to restore those",
-        some_of(&names),
-        show_time(end_ms)
-    );
-    (!names.is_empty()).then(|| Doubt::new(Kind::Surprise, text))
 }

@@ -19,8 +19,8 @@ pub(super) enum Kind {
     UnknownPlace,
     /// The tokens and roles of a name may be another customer's than the restored rows.
     GrantsOfOthers,
-    /// Tokens or roles exist for a name without a database.
-    GrantsOnFreeName,
+    /// A new cluster has got its tokens or roles before its databases.
+    GrantsOfNewCluster,
     /// The cluster would write encrypted data out without encryption.
     PlainCopies,
 
@@ -28,7 +28,7 @@ pub(super) enum Kind {
     Outdated,
     /// The last version is wanted of an archive that was turned off, and would replace a database.
     ReplacesWithEnded,
-    /// A backup beside the archive has later data.
+    /// A cluster that may have succeeded the archived one has made a later backup.
     LaterBackup,
     /// The place lacks its list of databases, which would show the loss of other files.
     NoList,
@@ -84,18 +84,13 @@ impl Kind {
         use Kind::*;
 
         let args = request.args;
-        let is_from_archives = args.past.as_of.is_some();
         match self {
             Exists | NoRoom | OtherCluster | UnknownPlace => Stop,
 
-            GrantsOfOthers | GrantsOnFreeName if args.keep_tokens => None,
-            GrantsOfOthers if request.set().is_some() => Stop,
-            GrantsOfOthers => Warn,
-            GrantsOnFreeName => Note,
-
-            // Only a restore of a whole cluster sets keys, and others may lack them on purpose.
-            PlainCopies if is_from_archives && !request.is_one() => Stop,
-            PlainCopies => Warn,
+            GrantsOfOthers | GrantsOfNewCluster if args.keep_tokens => None,
+            PlainCopies if args.allow_plain => None,
+            GrantsOfOthers | PlainCopies => Stop,
+            GrantsOfNewCluster => Note,
 
             Outdated | LaterBackup | NoList if args.allow_stale => None,
             LaterBackup | NoList if request.is_one() => Warn,

@@ -4,17 +4,18 @@
 //! *Invariant*: each database that existed is a step, is back already, or has a doubt.
 
 mod ends;
+mod existing;
+mod grants;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeSet;
 
+use super::Request;
 use super::doubts::{Consequence, Doubt, Kind};
 use super::running::{Present, Relation, Running};
-use super::source::{End, SETTINGS, Saved, Settings, Source, Unsaved};
-use super::{Extent, Request};
+use super::source::{SETTINGS, Saved, Settings, Source, Unsaved};
 use crate::backup::history::settings::Keys;
-use crate::data::sets::some_of;
 
 #[derive(Default)]
 pub(super) struct Plan<'a> {
@@ -23,6 +24,8 @@ pub(super) struct Plan<'a> {
     /// Those that an earlier run of this restore has imported.
     pub done: Vec<&'a Saved>,
     pub settings: Option<&'a Settings>,
+    /// The public keys that a new cluster gets, if no settings bring them.
+    pub keys: &'a [String],
     /// Set if only the archived keys keep the cluster from writing plain copies.
     pub without_keys: Option<Doubt>,
     pub doubts: Vec<Doubt>,
@@ -43,6 +46,9 @@ pub(super) fn make<'a>(
     }
     for unsaved in &source.unsaved {
         plan.doubts.extend(planner.judge_unsaved(unsaved));
+    }
+    for (name, id) in &source.kept {
+        plan.doubts.extend(planner.judge_kept(name, Some(*id)));
     }
     plan.doubts.extend(planner.find_unlisted());
     plan.doubts.extend(planner.check_cluster());
@@ -69,23 +75,15 @@ impl<'a> Planner<'a, '_> {
         self.running.databases.get(name)
     }
 
+    fn is_missing(&self, name: &str) -> bool {
+        self.present(name).is_none_or(Present::awaits_data)
+    }
+
     fn add_saved(&self, plan: &mut Plan<'a>, saved: &'a Saved) {
-        let args = self.request.args;
-        let name = &saved.name;
-        if let Some(present) = self.present(name.as_str()).filter(|_| !args.replace) {
-            if !self.request.is_one() && present.mark.as_ref() == Some(&saved.mark) {
-                if present.was_written() && !args.only_missing {
-                    let text = format!(
-                        "{name} was restored before, and keeps what was written to it since \
-                         (--replace sets it back)"
-                    );
-                    plan.doubts.push(Doubt::new(Kind::WrittenSince, text));
-                }
-                plan.done.push(saved);
-            } else if !args.only_missing {
-                plan.doubts.push(self.exists(saved));
-            }
-            return;
+        let stays = |it: &&Present| !it.awaits_data() || self.is_back(saved, it);
+        let present = self.present(saved.name.as_str()).filter(stays);
+        if let Some(present) = present.filter(|_| !self.request.args.replace) {
+            return self.add_existing(plan, saved, present);
         }
 
         let mut doubts = saved.doubts.clone();
@@ -99,23 +97,11 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    fn exists(&self, saved: &Saved) -> Doubt {
-        let or = match self.request.extent {
-            Extent::One(_) => "--into with a free name",
-            Extent::Set(_) | Extent::All => {
-                "--only-missing to restore just those that do not exist"
-            }
-        };
-        let name = &saved.name;
-        let text = format!("the database {name} exists: use --replace to replace it, or {or}");
-        Doubt::new(Kind::Exists, text)
-    }
-
-    fn judge_unsaved(&self, Unsaved { id, doubt, may_stay }: &Unsaved) -> Option<Doubt> {
+    fn judge_unsaved(&self, Unsaved { id, doubt, may_stay, .. }: &Unsaved) -> Option<Doubt> {
         let name = &doubt.about;
         let Some(present) = self.present(name) else { return Some(doubt.clone()) };
-        if self.request.args.only_missing {
-            return None;
+        if self.request.args.only_missing && !present.awaits_data() {
+            return self.judge_kept(name, *id).filter(|_| doubt.kind != Kind::NotKept);
         }
 
         // Any other database of that name may be empty, even one that an import has made.
@@ -188,86 +174,6 @@ impl<'a> Planner<'a, '_> {
         Some(Doubt::new(Kind::NoRoom, text))
     }
 
-    /// A token or a role stays with its name. So a restore that gives the name to another database
-    /// lets it reach other rows, which may be another customer's.
-    fn check_grants(&self, steps: &[&Saved]) -> Vec<Doubt> {
-        let mut free = Vec::new();
-        let mut others = Vec::new();
-        for saved in steps.iter().filter(|it| self.running.granted.contains(it.name.as_str())) {
-            match self.present(saved.name.as_str()) {
-                None => free.push(saved.name.to_string()),
-                Some(present) if self.is_same_tenant(saved, present) => {}
-                Some(_) => others.push(saved.name.to_string()),
-            }
-        }
-
-        let mut doubts = Vec::new();
-        if !free.is_empty() {
-            let text = format!(
-                "tokens or roles exist for {}, and will reach the restored rows. If those are \
-                 another customer's, revoke them",
-                some_of(&free)
-            );
-            doubts.push(Doubt::new(Kind::GrantsOnFreeName, text));
-        }
-        if !others.is_empty() {
-            let text = format!(
-                "these databases may not be the saved ones of their names, as after a rename, a \
-                 drop or an import: {}. Their tokens and roles would reach the restored rows. If \
-                 those are another customer's, revoke them. If not, give --keep-tokens",
-                some_of(&others)
-            );
-            doubts.push(Doubt::new(Kind::GrantsOfOthers, text));
-        }
-        doubts
-    }
-
-    /// True when `present` is the saved database, continues the same one, or has the same content.
-    fn is_same_tenant(&self, saved: &Saved, present: &Present) -> bool {
-        let is_present = |cluster: &str, id: Option<u64>| {
-            self.running.identity.continues(cluster) && id == Some(present.id)
-        };
-        let first = saved.lineage.as_deref().and_then(|it| it.split_once('-'));
-
-        saved.cluster.as_deref().is_some_and(|cluster| is_present(cluster, saved.id))
-            || first.is_some_and(|(cluster, id)| is_present(cluster, id.parse().ok()))
-            || (saved.lineage.is_some() && saved.lineage == present.lineage)
-            || (saved.digest.is_some() && saved.digest == present.digest)
-    }
-
-    /// Says who can use the databases, unless the users come back with them.
-    fn note_access(&self, steps: &[&Saved]) -> Vec<Doubt> {
-        let Planner { request, source, running } = *self;
-        if source.settings.is_some() {
-            return Vec::new();
-        }
-        let names = steps.iter().map(|it| it.name.as_str());
-        let new: Vec<&str> = names.filter(|name| self.present(name).is_none()).collect();
-        let mut notes = running.set_roles.gains(&new, None);
-
-        let may_lack_grants = running.has_access_control && !request.args.with_tokens;
-        let lacks_grants =
-            |it: &&&Saved| may_lack_grants && !running.granted.contains(it.name.as_str());
-        for Saved { name, end, lineage, .. } in steps.iter().filter(lacks_grants) {
-            let is_missing = self.present(name.as_str()).is_none();
-            if *end == Some(End::Dropped) && is_missing && lineage.is_some() {
-                notes.push(format!(
-                    "{name} is back without the roles and tokens that its drop has removed: \
-                     --with-tokens restores those too"
-                ));
-                break;
-            }
-            if request.args.past.as_of.is_none() && !running.set_roles.reach(name.as_str()) {
-                notes.push(format!(
-                    "a backup has no roles, and only roles on all databases reach {name}: see \
-                     `quire user import`, or --with-tokens after a drop"
-                ));
-                break;
-            }
-        }
-        notes.into_iter().map(|text| Doubt::new(Kind::Remark, text)).collect()
-    }
-
     fn add_settings(&self, plan: &mut Plan<'a>) {
         let args = self.request.args;
         plan.settings = self.source.settings.as_ref();
@@ -281,18 +187,23 @@ impl<'a> Planner<'a, '_> {
             plan.doubts.push(Doubt::about(SETTINGS, Kind::Outdated, text));
         }
 
-        let encrypted = plan.steps.iter().find(|it| it.is_encrypted);
-        let Some(Saved { name, .. }) = encrypted.filter(|_| self.running.writes_plain_copies)
-        else {
-            return;
-        };
+        let is_own = self.running.identity.continues(&self.source.cluster);
+        let lacks_keys = !is_own && !self.running.has_keys && !args.allow_plain;
+        if self.request.is_all() && self.source.settings.is_none() && lacks_keys {
+            plan.keys = &self.source.keys;
+        }
+
+        let is_exposed = |it: &&&Saved| self.running.copied_in_plain.contains(it.name.as_str());
+        let exposed = plan.steps.iter().filter(|it| it.is_encrypted).find(is_exposed);
+        let Some(Saved { name, .. }) = exposed.filter(|_| plan.keys.is_empty()) else { return };
         let text = format!(
-            "{name} comes from encrypted files, but the archives and schedules of this cluster \
-             write plain ones, and would get plain copies: run `quire backup encrypt` first"
+            "{name} comes from encrypted files, but this cluster would archive it or back it up \
+             without encryption: run `quire backup encrypt` first, or give --allow-plain"
         );
         let doubt = Doubt::new(Kind::PlainCopies, text);
-        let is_own = self.running.identity.continues(&self.source.cluster);
-        if plan.settings.is_some_and(|it| is_own || matches!(it.keys, Keys::Known(_))) {
+        let gets_keys = |it: &Settings| matches!(&it.keys, Keys::Known(keys) if !keys.is_empty());
+        if plan.settings.is_some_and(gets_keys) && (!is_own || args.with_keys) && !args.allow_plain
+        {
             plan.without_keys = Some(doubt);
         } else {
             plan.doubts.push(doubt);

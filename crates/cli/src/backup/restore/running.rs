@@ -11,7 +11,7 @@ use serde::Deserialize as _;
 use serde_json::Value as Json;
 
 use quire_base::{DatabaseId, DatabaseSet};
-use quire_client::{Client, DriverError};
+use quire_client::{Client, Database, DriverError};
 
 use super::Request;
 use super::source::Source;
@@ -57,8 +57,10 @@ pub(super) struct Running {
     pub archived: BTreeSet<String>,
     /// The names whose archives are at the restore's place, and work.
     pub archived_here: BTreeSet<String>,
-    /// True when it has archives or schedules, and no keys. Asked only before encrypted data.
-    pub writes_plain_copies: bool,
+    /// These two are asked only before encrypted data. The second has the wanted names that an
+    /// archive or a schedule would save without encryption.
+    pub has_keys: bool,
+    pub copied_in_plain: BTreeSet<String>,
 }
 
 /// A database of the running cluster.
@@ -70,6 +72,10 @@ pub(super) struct Present {
     /// Asked only if the restore wants its name. A damaged database may not tell it.
     pub digest: Option<u128>,
     pub is_imported: bool,
+    /// True if the leader can prove that no client has written to it.
+    pub is_unwritten: bool,
+    /// Asked only if `--only-missing` leaves it in the place of a saved database.
+    pub has_rows: Option<bool>,
     /// If a restore has made it: the mark and the lineage of what was restored.
     pub mark: Option<String>,
     pub lineage: Option<String>,
@@ -77,7 +83,7 @@ pub(super) struct Present {
 
 impl Present {
     fn of(listed: Listed) -> (String, Present) {
-        let Listed { name, id, version, pages, import } = listed;
+        let Listed { name, id, version, pages, import, is_unwritten } = listed;
         let is_imported = import.is_some();
         let import = import.unwrap_or_default();
         let present = Present {
@@ -86,6 +92,8 @@ impl Present {
             pages,
             digest: None,
             is_imported,
+            is_unwritten,
+            has_rows: None,
             mark: import.source,
             lineage: import.lineage,
         };
@@ -94,8 +102,29 @@ impl Present {
 
     /// A restore, or the first migration of an application, gives version 1.
     pub(super) fn was_written(&self) -> bool {
-        self.version > 1
+        self.version > 1 && !self.is_unwritten
     }
+
+    /// True if it counts as missing: it has no commit, or only those of its gate.
+    pub(super) fn awaits_data(&self) -> bool {
+        self.is_unwritten && (self.version == 0 || !self.is_imported)
+    }
+}
+
+async fn list(api: &Api, client: &Client) -> Result<impl Iterator<Item = (String, Present)>> {
+    let all = DatabaseSet::all();
+    let listed = match unless_refused(sets::list(api, &all).await)?.flatten() {
+        Some(listed) => listed,
+        None => list_one_by_one(client, &all).await?,
+    };
+    Ok(listed.into_iter().map(Present::of))
+}
+
+/// Returns the names of the databases that do not count as missing.
+pub(super) async fn written_names(request: &Request<'_>) -> Result<BTreeSet<String>> {
+    let (api, client) = (request.args.cluster.api(), request.args.cluster.client()?);
+    let listed = list(&api, &client).await?;
+    Ok(listed.filter(|(_, it)| !it.awaits_data()).map(|(name, _)| name).collect())
 }
 
 pub(super) async fn read_identity(api: &Api) -> Result<Identity> {
@@ -135,8 +164,10 @@ impl Running {
             running.read_archives(&api, request).await?;
         }
         if source.saved.iter().any(|it| it.is_encrypted) {
-            running.writes_plain_copies =
-                unless_refused(writes_plain_copies(&api, &client).await)? == Some(true);
+            unless_refused(running.read_encryption(&api, &client, source).await)?;
+        }
+        if request.args.only_missing {
+            running.look_for_rows(&client, source).await;
         }
         Ok(running)
     }
@@ -152,12 +183,7 @@ impl Running {
     }
 
     async fn read_databases(&mut self, api: &Api, client: &Client) -> Result<()> {
-        let all = DatabaseSet::all();
-        let listed = match unless_refused(sets::list(api, &all).await)?.flatten() {
-            Some(listed) => listed,
-            None => list_one_by_one(client, &all).await?,
-        };
-        self.databases.extend(listed.into_iter().map(Present::of));
+        self.databases.extend(list(api, client).await?);
 
         let page: Option<DatabasePage> = unless_refused(api.get_as("/db?limit=1").await)?;
         self.room = page.and_then(|page| page.room);
@@ -231,13 +257,51 @@ impl Running {
         self.archived_here.retain(|name| !failing.contains(name));
         Ok(())
     }
+
+    async fn read_encryption(&mut self, api: &Api, client: &Client, source: &Source) -> Result<()> {
+        self.has_keys = api.get("/encryption").await?["recipients"][0].is_string();
+        if self.has_keys {
+            return Ok(());
+        }
+        let archives = Archives::get(api, None).await?;
+        let schedules = client.schedules().await?;
+        let scheduled = schedules.iter().filter_map(|it| it.schedule.database.as_str());
+        let archived = archives.archives.iter().map(|it| it.database.as_str());
+        let patterns = BTreeSet::from_iter(scheduled.chain(archived));
+
+        for name in source.saved.iter().map(|it| it.name.as_str()) {
+            let has_pattern = DatabaseSet::patterns_of(name).any(|it| patterns.contains(&*it));
+            if has_pattern || archives.rule_for_name(name).is_some() {
+                self.copied_in_plain.insert(name.to_owned());
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the databases that began empty, and have the name of another saved one.
+    async fn look_for_rows(&mut self, client: &Client, source: &Source) {
+        let is_own = self.identity.continues(&source.cluster);
+        let saved = source.saved.iter().map(|it| (it.name.as_str(), it.id));
+        let unsaved = source.unsaved.iter().map(|it| (it.doubt.about.as_str(), it.id));
+        let kept = source.kept.iter().map(|(name, id)| (name.as_str(), Some(*id)));
+        for (name, id) in saved.chain(unsaved).chain(kept) {
+            let Some(present) = self.databases.get_mut(name) else { continue };
+            let is_original = is_own && id == Some(present.id);
+            if !is_original && !present.is_imported && self.gated.as_deref() != Some(name) {
+                present.has_rows = has_rows(&client.database(name)).await.ok();
+            }
+        }
+    }
 }
 
-async fn writes_plain_copies(api: &Api, client: &Client) -> Result<bool> {
-    if api.get("/encryption").await?["recipients"][0].is_string() {
-        return Ok(false);
+async fn has_rows(database: &Database) -> Result<bool> {
+    const QUERIES: &str = "SELECT format('SELECT 1 FROM \"%w\" LIMIT 1', name) FROM pragma_table_list \
+        WHERE schema = 'main' AND type = 'table' AND name NOT GLOB 'sqlite_*' \
+        AND ltrim(name, '_') NOT GLOB 'quire_*'";
+    for query in database.query_as::<String>(QUERIES, ()).await? {
+        if !database.query_as::<i64>(&query, ()).await?.is_empty() {
+            return Ok(true);
+        }
     }
-    let archives = Archives::get(api, None).await?;
-    let has_archives = !archives.archives.is_empty() || !archives.rules.is_empty();
-    Ok(has_archives || !client.schedules().await?.is_empty())
+    Ok(false)
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
 use quire_backup::history::{Line, Predecessor};
-use quire_backup::{Header, Place};
+use quire_backup::listing::Backup;
+use quire_backup::{Header, Place, encryption};
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 use super::doubts::Doubt;
@@ -20,17 +21,21 @@ pub(super) struct Source {
     pub cluster_name: Option<String>,
     pub saved: Vec<Saved>,
     pub unsaved: Vec<Unsaved>,
+    /// With `--only-missing`: the databases that the survey has skipped, because their names exist.
+    pub kept: Vec<(String, DatabaseId)>,
     /// Those that are of no single database.
     pub doubts: Vec<Doubt>,
     /// Only for a whole cluster.
     pub settings: Option<Settings>,
+    /// Without settings: the public keys that the saved cluster is known to have used last.
+    pub keys: Vec<String>,
     /// What the running cluster notes, if it takes the place of the chosen one.
     pub predecessors: Vec<Predecessor>,
     /// The ids of all databases that the place knows, if the wanted time may be after that list.
     pub known_ids: Option<BTreeSet<DatabaseId>>,
     /// True if the running cluster has written its archives here up to the start of the survey.
     pub is_completed: bool,
-    /// True if the operator has chosen a line or a copy, and so wants that state whatever followed.
+    /// True if the operator has chosen a file, a line or a copy, and so wants that state whatever followed.
     pub is_chosen: bool,
 }
 
@@ -66,7 +71,7 @@ pub(super) enum End {
 pub(super) enum Files {
     Backup {
         file: Place,
-        bytes: u64,
+        header: Box<Header>,
         taken_ms: u64,
     },
     /// `earlier` has the flags for the line before this one.
@@ -83,6 +88,10 @@ pub(super) struct Unsaved {
     pub doubt: Doubt,
     /// True if it is enough that the running cluster still has this database.
     pub may_stay: bool,
+    /// A backup from this version on has all that is known of it. `None` if no backup will do.
+    pub version_min: Option<u64>,
+    /// True if a running cluster may be about to write what the place lacks.
+    pub is_awaited: bool,
 }
 
 pub(super) struct Settings {
@@ -102,14 +111,12 @@ impl Saved {
         header: &Header,
         is_encrypted: bool,
     ) -> Saved {
-        let own = header.cluster.as_ref().zip(header.database_id);
-        let own = own.map(|(cluster, id)| format!("{cluster}-{id}"));
         let taken = humantime::parse_rfc3339(&header.taken).unwrap_or(UNIX_EPOCH);
         let taken_ms = millis(taken.duration_since(UNIX_EPOCH).unwrap_or_default());
         Saved {
             cluster: header.cluster.clone(),
             id: header.database_id,
-            lineage: header.lineage.clone().or(own).filter(|_| header.database == name.as_str()),
+            lineage: lineage_of(header).filter(|_| header.database == name.as_str()),
             name,
             version: header.version,
             digest: Some(header.digest),
@@ -117,14 +124,27 @@ impl Saved {
             is_encrypted,
             end: None,
             doubts: Vec::new(),
-            files: Files::Backup { file, bytes: header.bytes(), taken_ms },
+            files: Files::Backup { file, header: Box::new(header.clone()), taken_ms },
         }
+    }
+
+    pub(super) fn of_listed(name: DatabaseName, backup: &Backup, header: &Header) -> Saved {
+        let is_encrypted = backup.file.to_string().ends_with(encryption::SUFFIX);
+        Saved::of_backup(name, backup.file.clone(), header, is_encrypted)
+    }
+
+    /// For a database that had this name at last, so it keeps its lineage.
+    pub(super) fn rename(&mut self, name: DatabaseName) {
+        if let Files::Backup { header, .. } = &self.files {
+            self.lineage = lineage_of(header);
+        }
+        self.name = name;
     }
 
     /// Returns roughly how much work and room its files need.
     pub(super) fn bytes(&self) -> u64 {
         match &self.files {
-            Files::Backup { bytes, .. } => *bytes,
+            Files::Backup { header, .. } => header.bytes(),
             Files::Line { line, .. } => line.bytes(),
         }
     }
@@ -137,9 +157,14 @@ impl Saved {
     }
 }
 
+fn lineage_of(header: &Header) -> Option<String> {
+    let own = header.cluster.as_ref().zip(header.database_id);
+    header.lineage.clone().or(own.map(|(cluster, id)| format!("{cluster}-{id}")))
+}
+
 impl Unsaved {
     /// For a database of which only the name is known.
     pub(super) fn of(doubt: Doubt) -> Unsaved {
-        Unsaved { id: None, doubt, may_stay: false }
+        Unsaved { id: None, doubt, may_stay: false, version_min: None, is_awaited: false }
     }
 }

@@ -141,6 +141,13 @@ impl Archived {
         self.archives.get(self.archives.binary_search_by_key(&id, |it| it.id).ok()?)
     }
 
+    /// Returns where a database with this name is archived.
+    pub(crate) fn destination_for(&self, name: &str) -> Option<&str> {
+        let own = self.archives.iter().rfind(|it| it.database == name).map(|it| &*it.destination);
+        let rule = self.rule_for(name).filter(|_| !self.is_left_out(name));
+        own.or(rule.map(|it| &*it.destination))
+    }
+
     /// Returns the rule of the narrowest set that has the name, whether it makes an exception or not.
     pub(super) fn rule_for(&self, name: &str) -> Option<&Rule> {
         DatabaseSet::patterns_of(name).find_map(|set| self.rules.iter().find(|it| it.set == set))

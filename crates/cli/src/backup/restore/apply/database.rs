@@ -4,13 +4,14 @@
 //! has matched its digest. The leader checks the digest of each database before it gets its name.
 
 use std::fs::File;
-use std::io::Read as _;
+use std::io::{Read as _, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use hyper::Method;
 use serde_json::Value as Json;
+use tempfile::NamedTempFile;
 
 use quire_backup::history::Rebuilt;
 use quire_backup::{BackupReader, Header};
@@ -92,7 +93,7 @@ impl Applier<'_> {
         let name = &saved.name;
         outcome.line = match &args.file {
             _ if args.dry_run => unless_interrupted(self.preview(saved, content)).await?,
-            Some(path) => save(content, path)?,
+            Some(path) => unless_interrupted(save(content, path)).await?,
             None => {
                 let _upload = self.uploads.acquire().await?;
                 if self.is_over.get() {
@@ -207,7 +208,9 @@ impl Applier<'_> {
     /// The restore of a set can take long, and its plan holds only for the databases of its start.
     /// Fails if `name` has passed to another one since, or to none.
     async fn check_holder(&self, name: &str) -> Result<()> {
-        if self.request.set().is_none() {
+        // In a new cluster, the tenant's own client may have opened the name. The leader judges that.
+        let is_new = !self.running.identity.continues(&self.source.cluster);
+        if self.request.set().is_none() || (is_new && !self.request.args.replace) {
             return Ok(());
         }
         let present = match self.client.digest(name, false).await {
@@ -258,10 +261,20 @@ impl Applier<'_> {
     }
 }
 
-fn save(content: Content, path: &Path) -> Result<String> {
+async fn save(content: Content, path: &Path) -> Result<String> {
     let what = content.describe();
-    let Content::Rebuilt(rebuilt, _) = content else { anyhow::bail!("--file needs --as-of") };
+    let cannot_write = || format!("cannot write {}", path.display());
+    let file = match content {
+        Content::Rebuilt(rebuilt, _) => rebuilt.file,
+        Content::Backup(mut reader) => {
+            let mut file = NamedTempFile::new_in(directory_of(path)).with_context(cannot_write)?;
+            while let Some(pages) = reader.next().await? {
+                file.write_all(&pages).with_context(cannot_write)?;
+            }
+            file
+        }
+    };
     check_none_beside(path)?;
-    persist(rebuilt.file, path).with_context(|| format!("cannot write {}", path.display()))?;
+    persist(file, path).with_context(cannot_write)?;
     Ok(format!("{}: restored {what}", path.display()))
 }

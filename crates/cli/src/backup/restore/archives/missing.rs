@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use quire_backup::history::{Choice, Facts, Lack, Missing};
+use quire_backup::history::{AsOf, Choice, Facts, Lack, Missing};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::super::doubts::{Doubt, Kind};
 use super::super::source::{Source, Unsaved};
 use super::Several;
+use super::fresh::is_fresh;
 use crate::backup::history::settings::{Archived, is_among};
 use crate::backup::statuses::SYSTEM;
 use crate::process::shell_word;
@@ -42,8 +43,10 @@ impl Several<'_> {
     ) -> Option<Doubt> {
         let id = choice.line.id();
         let is_in_facts = self.current_facts().is_some_and(|it| it.database(id).is_some());
-        let was_off =
-            choice.is_open_end() && !is_in_facts && archived?.archive_of(name, id).is_none();
+        let was_off = !self.request.accepts_stale()
+            && choice.is_open_end()
+            && !is_in_facts
+            && archived?.archive_of(name, id).is_none();
         let text = "its archive was off (--allow-stale restores its last version)";
         was_off.then(|| Doubt::about(name, Kind::Outdated, text))
     }
@@ -61,7 +64,10 @@ impl Several<'_> {
 
         for absent in self.find_absent(archived) {
             if self.may_be_wanted(&absent) {
-                source.unsaved.push(self.explain(&absent, archived, &elsewhere));
+                let unsaved = self.explain(&absent, archived, &elsewhere);
+                let is_awaited = unsaved.doubt.kind != Kind::NotKept
+                    && self.is_awaited(&absent, archived, &elsewhere);
+                source.unsaved.push(Unsaved { is_awaited, ..unsaved });
             }
         }
 
@@ -144,6 +150,38 @@ impl Several<'_> {
             && in_files.chain(earlier).chain([absent.name]).any(|it| self.wants(it))
     }
 
+    /// True if the database was just made or dropped, and its cluster has yet to write the rest.
+    fn is_awaited(
+        &self,
+        absent: &Absent<'_>,
+        archived: Option<&Archived>,
+        elsewhere: &BTreeSet<&str>,
+    ) -> bool {
+        let Some(facts) = self.current_facts().filter(|_| self.as_of == AsOf::Latest) else {
+            return false;
+        };
+        match absent.lack {
+            Lack::Files => {
+                let destination = archived.and_then(|it| it.destination_for(absent.name));
+                let is_new = facts.database(absent.id).is_none_or(|it| is_fresh(it.since_ms));
+                is_new
+                    && destination.is_some_and(|it| !elsewhere.contains(it))
+                    && facts.archived.get(&absent.id).is_none_or(|version| *version == 0)
+            }
+            Lack::Version => {
+                let last = self.lines_of(absent.id).last();
+                last.is_some_and(|line| line.is_dropped() && is_fresh(line.end_ms()))
+            }
+            Lack::Off | Lack::Choice(_) => false,
+        }
+    }
+
+    /// Returns the last version of the database that the archives know of.
+    fn last_known_version(&self, id: DatabaseId) -> u64 {
+        let noted = self.current_facts().and_then(|facts| facts.archived.get(&id).copied());
+        self.lines_of(id).iter().map(|it| it.last_version()).chain(noted).max().unwrap_or(0)
+    }
+
     /// `elsewhere` has the archived cluster's other destinations.
     fn explain(
         &self,
@@ -152,7 +190,8 @@ impl Several<'_> {
         elsewhere: &BTreeSet<&str>,
     ) -> Unsaved {
         let Absent { id, name, why, lack } = *absent;
-        let unsaved = |doubt| Unsaved { id: Some(id), doubt, may_stay: false };
+        let version_min = Some(self.last_known_version(id));
+        let unsaved = |doubt| Unsaved { id: Some(id), version_min, ..Unsaved::of(doubt) };
         let not_kept = |why: &str| {
             let text = format!("it is not restored, because {why}");
             Unsaved { id: None, ..unsaved(Doubt::about(name, Kind::NotKept, text)) }
@@ -164,7 +203,8 @@ impl Several<'_> {
             return not_kept("it was never written");
         }
         if let Lack::Choice(options) = lack {
-            return unsaved(Doubt { options: options.clone(), ..lacking().doubt });
+            let doubt = Doubt { options: options.clone(), ..lacking().doubt };
+            return Unsaved { version_min: None, ..unsaved(doubt) };
         }
         let Some(archived) = archived else { return lacking() };
 
@@ -189,7 +229,12 @@ impl Several<'_> {
                 );
                 // A cluster with several places needs a restore from each.
                 let may_stay = has_several_places && !self.request.args.replace;
-                Unsaved { may_stay, ..unsaved(Doubt::about(name, Kind::Lacking, text)) }
+                let version_min = version_min.filter(|_| self.request.accepts_stale());
+                Unsaved {
+                    may_stay,
+                    version_min,
+                    ..unsaved(Doubt::about(name, Kind::Lacking, text))
+                }
             }
             _ => lacking(),
         }

@@ -32,6 +32,7 @@ impl Several<'_> {
 
         // A set needs them only to name missing databases, if the place has no list of those.
         if let Err(error) = &read
+            && self.request.args.past.as_of.is_some()
             && (self.request.is_all() || !self.has_current_facts)
         {
             source.doubts.push(Doubt::of_error(SETTINGS, error));
@@ -39,8 +40,22 @@ impl Several<'_> {
         read.ok()
     }
 
-    pub(super) async fn add_settings(&self, source: &mut Source, archived: Archived) {
+    /// `passed_on` has the names that other databases have got since the end of the archives.
+    pub(super) async fn add_settings(
+        &self,
+        source: &mut Source,
+        archived: Archived,
+        passed_on: BTreeSet<String>,
+    ) {
         let Some(system) = self.plan.targets.get(SYSTEM) else { return };
+        if self.request.args.past.as_of.is_none() {
+            if let Keys::Known(keys) = self.newest_keys(system, &archived).await {
+                source.keys = keys;
+            }
+            let text = format!("`--as-of latest` would bring back {SETTINGS} too");
+            return source.doubts.push(Doubt::new(Kind::Remark, text));
+        }
+
         source.doubts.extend(self.check_write_to(&archived).await);
         if let Some(why) = system.line.why_stale().filter(|_| system.is_open_end()) {
             let text = format!("{SETTINGS} may be outdated, because {why}");
@@ -49,7 +64,7 @@ impl Several<'_> {
         source.settings = Some(Settings {
             keys: self.newest_keys(system, &archived).await,
             is_open_end: system.is_open_end(),
-            names_in_doubt: self.names_in_doubt(&archived),
+            names_in_doubt: &self.names_in_doubt(&archived) | &passed_on,
             archived,
         });
     }

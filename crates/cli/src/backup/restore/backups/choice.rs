@@ -17,12 +17,13 @@ use bytesize::ByteSize;
 use quire_backup::history::{Alternative, Claim, Predecessor, Unclear, successors};
 use quire_backup::listing::{self, Found};
 use quire_backup::owner::{UNNAMED, newest_by_cluster};
-use quire_backup::{Header, Place, encryption};
+use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
 
 use super::super::Request;
 use super::super::doubts::{Doubt, Kind};
 use super::super::source::{Saved, Source, Unsaved};
+use super::{Lists, newest_by_id};
 use crate::backup::history::past::list_readings;
 use crate::backup::identity::Identity;
 
@@ -40,9 +41,9 @@ pub(super) struct Asked<'a> {
 }
 
 /// A backup with a readable header.
-struct Candidate {
-    backup: listing::Backup,
-    header: Header,
+pub(in crate::backup::restore) struct Candidate {
+    pub backup: listing::Backup,
+    pub header: Header,
 }
 
 impl Candidate {
@@ -57,6 +58,12 @@ impl Candidate {
         let Some((own, of_last)) = order(&self.header).zip(order(&last.header)) else {
             return false;
         };
+        // A rename can give an older database the name of a newer one.
+        if let Some((index, last_index)) = self.header.log_index.zip(last.header.log_index)
+            && own.0 != of_last.0
+        {
+            return index > last_index;
+        }
         own > of_last || (own == of_last && self.header.digest != last.header.digest)
     }
 
@@ -71,10 +78,10 @@ impl Candidate {
 }
 
 /// The backups under one name.
-pub(super) struct Candidates {
-    name: DatabaseName,
+pub(in crate::backup::restore) struct Candidates {
+    pub name: DatabaseName,
     /// Ordered by their times.
-    all: Vec<Candidate>,
+    pub all: Vec<Candidate>,
     /// Position of each cluster's last backup in `all`.
     by_cluster: BTreeMap<String, usize>,
     /// Time and error of the newest backup with an unreadable header. It may be of any cluster.
@@ -103,13 +110,29 @@ impl Candidates {
         Ok((!is_empty).then_some(Candidates { name, all, by_cluster, unread }))
     }
 
+    /// Returns the fault of a file that may be a later backup than `candidate`.
+    pub fn damage_after(&self, candidate: &Candidate) -> Option<&anyhow::Error> {
+        let (taken, error) = self.unread.as_ref()?;
+        (*taken >= candidate.backup.taken).then_some(error)
+    }
+
+    /// Returns the newest backup of the first of `clusters` that has one, unless it may not be that.
+    fn newest(&self, clusters: &[String]) -> Option<&Header> {
+        let at = clusters.iter().find_map(|it| self.by_cluster.get(it))?;
+        Some(&self.all[*at]).filter(|it| self.damage_after(it).is_none()).map(|it| &it.header)
+    }
+
     fn has_only_unnamed(&self) -> bool {
         self.by_cluster.keys().all(|cluster| cluster == UNNAMED)
     }
 
     /// Returns the newest backup of the first of `clusters` that has one, with what there is to say
     /// of it. Fails if that file is probably not the wanted one.
-    fn take(mut self, clusters: &[String]) -> Result<Option<(Candidate, Option<Doubt>)>> {
+    fn take(
+        mut self,
+        clusters: &[String],
+        lists: &Lists,
+    ) -> Result<Option<(Candidate, Option<Doubt>)>> {
         let mut newest = clusters.iter().filter_map(|it| self.by_cluster.get(it).copied());
         let at = newest.next();
         let of_predecessor = newest.next();
@@ -132,6 +155,13 @@ impl Candidates {
         let is_of_same_cluster = |it: &&Candidate| it.header.cluster == last.header.cluster;
         let earlier: Vec<&Candidate> = self.all[..at].iter().filter(is_of_same_cluster).collect();
         check_order(&earlier, last)?;
+        // A database that was renamed away is not lost.
+        let list = lists.covering(last.header.cluster_or_unnamed(), name.as_str());
+        let lives = |it: &Candidate| {
+            let id = it.header.database_id.filter(|_| it.is_namesake_of(last));
+            list.zip(id).is_some_and(|(list, id)| list.by_id(id).is_some_and(|it| it.name != *of))
+        };
+        let earlier = Vec::from_iter(earlier.into_iter().filter(|it| !lives(it)));
         let doubt = check_namesakes(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
         Ok(Some((self.all.swap_remove(at), doubt)))
     }
@@ -167,6 +197,12 @@ fn check_namesakes(
     // backups that were made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
         let text = format!("an import or a restore has replaced this database: {taking}");
+        return Ok(Some(Doubt::new(Kind::PassedLine, text)));
+    }
+
+    // Only a rename gives an older database the name of a newer one.
+    if !namesakes.is_empty() && last.header.database_id < namesake.header.database_id {
+        let text = format!("a rename has replaced this database: {taking}");
         return Ok(Some(Doubt::new(Kind::PassedLine, text)));
     }
 
@@ -217,7 +253,8 @@ fn find_successors<'a>(
         let telling = own.filter(|it| it.cluster_name.is_some() || !it.restored_from.is_empty());
         if let Some(Header { cluster_name, restored_from, .. }) = telling.max_by_key(|it| &it.taken)
         {
-            claims.push(Claim { cluster, name: cluster_name.as_deref(), restored_from });
+            let (name, is_written) = (cluster_name.as_deref(), !awaits_data(cluster, all));
+            claims.push(Claim { cluster, name, restored_from, is_written });
         }
     }
 
@@ -288,12 +325,45 @@ fn option_for((cluster, header): (&&str, &&Header)) -> Alternative {
     Alternative::of_cluster(cluster, what)
 }
 
+/// Returns the names that their last database has lost, each with the reason. `last` is the last
+/// backup of the first of `clusters`.
+fn find_gone(
+    all: &[Candidates],
+    clusters: &[String],
+    last: Option<&Header>,
+    lists: &Lists,
+) -> BTreeMap<DatabaseName, String> {
+    let by_id = BTreeMap::from_iter(clusters.iter().map(|it| (it, newest_by_id(all, it))));
+    let why_renamed = |header: &Header| {
+        let (candidates, _) = by_id.get(header.cluster.as_ref()?)?.get(&header.database_id?)?;
+        let name = &candidates.name;
+        (name.as_str() != header.database).then(|| format!("was renamed to {name}"))
+    };
+    // A successor that was restored whole has dropped each database that it lacks.
+    let why_not_inherited = |header: &Header| {
+        let last = last.filter(|it| it.cluster != header.cluster)?;
+        let is_whole = last.restored_from.iter().all(|it| !it.is_partial);
+        let list = lists.covering(last.cluster.as_ref()?, &header.database).filter(|_| is_whole)?;
+        let why = format!("no longer existed at {}", list.inventory.taken);
+        list.by_name(&header.database).is_none().then_some(why)
+    };
+
+    let why_gone = |candidates: &Candidates| {
+        let header =
+            candidates.newest(clusters).filter(|it| it.database == candidates.name.as_str())?;
+        let why = lists.why_gone(header).or_else(|| why_renamed(header));
+        Some((candidates.name.clone(), why.or_else(|| why_not_inherited(header))?))
+    };
+    all.iter().filter_map(why_gone).collect()
+}
+
 /// Returns a file for each database. The cluster is `asked`, or else the only one in `archive`. The
 /// cluster that gets the databases has no preference: after a loss, its own backups are empty.
 pub(super) fn choose(
     request: &Request<'_>,
     archive: &Place,
     all: Vec<Candidates>,
+    lists: &Lists,
     asked: Asked<'_>,
 ) -> Result<Source> {
     // A database that was dropped before an upgrade has only unnamed backups. That is no sign of a
@@ -324,15 +394,19 @@ pub(super) fn choose(
         source.doubts.push(Doubt::new(Kind::PassedCluster, text));
     }
 
+    let mut gone = find_gone(&all, &clusters, newest.get(cluster.as_str()).copied(), lists);
     let unnamed = [UNNAMED.to_owned()];
     for candidates in all {
         let name = candidates.name.clone();
+        if let Some(why) = gone.remove(&name) {
+            let text = format!("{name} is left out, because that database {why}");
+            source.doubts.push(Doubt::new(Kind::LeftOut, text));
+            continue;
+        }
         let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
-        match candidates.take(if is_unnamed { &unnamed } else { &clusters }) {
+        match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
             Ok(Some((Candidate { backup, header }, doubt))) => {
-                let is_encrypted = backup.file.to_string().ends_with(encryption::SUFFIX);
-                let target = request.target_of(&name);
-                let saved = Saved::of_backup(target, backup.file, &header, is_encrypted);
+                let saved = Saved::of_listed(request.target_of(&name), &backup, &header);
                 source.saved.push(Saved { doubts: Vec::from_iter(doubt), ..saved });
             }
             Ok(None) => {

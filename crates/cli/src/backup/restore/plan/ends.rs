@@ -31,7 +31,7 @@ impl Planner<'_, '_> {
             return Some(self.outdated(saved, &why));
         }
 
-        if end == End::Off && self.request.is_one() && present.is_some() {
+        if end == End::Off && self.request.is_one() && !self.is_missing(name.as_str()) {
             let why = format!("this is an outdated state of {name}, because its archive is off");
             return Some(Doubt { kind: Kind::ReplacesWithEnded, ..self.outdated(saved, &why) });
         }
@@ -123,12 +123,17 @@ impl Planner<'_, '_> {
     fn awaits_data(&self, saved: &Saved, present: &Present) -> bool {
         let is_archived = self.running.archived.contains(saved.name.as_str());
         let has_other_data = present.is_imported && present.digest != saved.digest;
-        present.version == 0 || !(present.was_written() || is_archived || has_other_data)
+        present.version == 0
+            || present.awaits_data()
+            || !(present.was_written() || is_archived || has_other_data)
     }
 
     pub(super) fn is_newer_than_place(&self, present: &Present) -> bool {
         let is_unknown = self.source.known_ids.as_ref().is_some_and(|it| !it.contains(&present.id));
-        is_unknown && self.running.relation == Relation::Same && !self.source.is_chosen
+        is_unknown
+            && !present.awaits_data()
+            && self.running.relation == Relation::Same
+            && !self.source.is_chosen
     }
 
     /// True when the running cluster may have a later state of the archived one.

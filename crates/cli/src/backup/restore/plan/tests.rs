@@ -83,7 +83,7 @@ fn tokens_stay_only_with_the_same_tenant() {
         (9, lineage("4"), "t_* place --replace", "t_a"),
         (9, lineage("5"), "t_* place --replace", "t_a; GrantsOfOthers Stop"),
         (9, None, "t_* place --replace", "t_a; GrantsOfOthers Stop"),
-        (9, None, "t_a place --replace", "t_a; GrantsOfOthers Warn"),
+        (9, None, "t_a place --replace", "t_a; GrantsOfOthers Stop"),
         (9, None, "t_* place --replace --keep-tokens", "t_a"),
     ] {
         let mut running = own_cluster([("t_a", Present { id, lineage, ..Present::default() })]);

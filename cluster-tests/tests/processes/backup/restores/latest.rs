@@ -1,0 +1,239 @@
+//! A place has archives and backups. A missing database gets the later of the two, and the databases
+//! are those that were saved last.
+
+use super::*;
+
+/// The manual's command, and the one for backups.
+const FORMS: [&str; 2] = ["--as-of latest", ""];
+
+async fn state(cluster: &Cluster) -> Result<String> {
+    let mut all = Vec::new();
+    for name in databases(cluster).await? {
+        all.push(format!("{name} {:?}", rows(cluster, &name).await?));
+    }
+    Ok(all.join(", "))
+}
+
+/// Restores all into a new cluster, by each form of the command.
+async fn check_all(place: &str, expected: &str) -> Result<()> {
+    for form in FORMS {
+        let new = start_another().await?;
+        let said = says(&new, &format!("restore --all {place} {form} --no-archives"), 0, &[])?;
+        ensure!(!said.contains("warning:"), "{form}: {said}");
+        assert_eq!(state(&new).await?, expected, "{form}: {said}");
+    }
+    Ok(())
+}
+
+async fn check_shop(place: &str, expected: &[i64]) -> Result<()> {
+    let new = start_another().await?;
+    for form in FORMS {
+        run(&new, &format!("restore shop {place} {form}"))?;
+        assert_eq!(rows(&new, "shop").await?, expected, "{form}");
+        run(&new, "database drop shop")?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {place} --except cache"))?;
+    for name in ["cache", "gone", "before"] {
+        create(&old, name, [7]).await?;
+    }
+    run(&old, &format!("backup --all {place}"))?;
+    insert(&old, "shop", [2]).await?;
+    run(&old, "database drop gone")?;
+    run(&old, "database rename before after")?;
+    create(&old, "new", [8]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    check_all(&place, "after [7], cache [7], new [8], shop [1, 2]").await?;
+    check_shop(&place, &[1, 2]).await?;
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place} --allow-stale"))?;
+    assert_eq!(state(&new).await?, "before [7], cache [7], gone [7], shop [1]");
+    Ok(())
+}
+
+/// That is also the state of a healthy cluster, for one interval after each run of its schedule.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_has_what_came_after_the_archive() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("archive on --all {place} --every 10m"))?;
+    run(&cluster, &format!("archive on shop {place} --every 10m"))?;
+    settle(&cluster).await?;
+    insert(&cluster, "shop", [2, 3]).await?;
+    run(&cluster, &format!("backup --all {place}"))?;
+
+    check_all(&place, "shop [1, 2, 3]").await?;
+    check_shop(&place, &[1, 2, 3]).await?;
+    let (new, file) = (start_another().await?, cluster.scratch("shop.db"));
+    run(&new, &format!("restore shop {place} --as-of latest --file {file}"))?;
+    run(&new, &format!("import shop {file}"))?;
+    assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_go_on_from_archives_that_were_turned_off() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {place}"))?;
+    create(&old, "gone", [7]).await?;
+    create(&old, "before", [7]).await?;
+    settle(&old).await?;
+    run(&old, "archive off --all")?;
+    insert(&old, "shop", [2]).await?;
+    run(&old, "database drop gone")?;
+    run(&old, "database rename before after")?;
+    create(&old, "new", [8]).await?;
+    run(&old, &format!("backup --all {place}"))?;
+    old.kill(1)?;
+
+    check_all(&place, "after [7], new [8], shop [1, 2]").await?;
+    check_shop(&place, &[1, 2]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_who_goes_back_gets_the_backup() -> Result<()> {
+    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&cluster, &format!("backup --all {place}"))?;
+    for (words, name) in [
+        ("shop PLACE --into before", "before"),
+        ("--all PLACE --replace", "shop"),
+        ("shop PLACE --replace", "shop"),
+    ] {
+        insert(&cluster, "shop", [-1]).await?;
+        settle(&cluster).await?;
+        let said = says(&cluster, &format!("restore {}", words.replace("PLACE", &place)), 0, &[])?;
+        assert_eq!(rows(&cluster, name).await?, [1], "{words}: {said}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_databases_are_those_of_the_last_run_of_backups() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let (by_hand, scheduled) = (cluster.scratch("by_hand"), cluster.scratch("scheduled"));
+    let back_up = async |runs: usize| {
+        run(&cluster, &format!("backup --all {by_hand}"))?;
+        run(&cluster, &format!("backup schedule add --all {scheduled} --every {runs}h --keep 9"))?;
+        let succeeded = async || Ok(Some(()).filter(|()| has_list(&scheduled, &cluster, runs)));
+        wait_for("the schedule", succeeded).await
+    };
+    for name in ["t_gone", "t_before", "t_lost"] {
+        create(&cluster, name, [1]).await?;
+    }
+    back_up(1).await?;
+    run(&cluster, "database drop t_gone")?;
+    run(&cluster, "database rename t_before t_after")?;
+    run(&cluster, &format!("backup schedule remove --all {scheduled}"))?;
+    back_up(2).await?;
+
+    for place in [&by_hand, &scheduled] {
+        create(&cluster, "t_later", [2]).await?;
+        run(&cluster, &format!("backup t_later {place}"))?;
+        run(&cluster, "database drop t_later")?;
+        check_all(place, "t_after [1], t_later [2], t_lost [1]").await?;
+
+        fs::remove_dir_all(format!("{place}/t_lost"))?;
+        let new = start_another().await?;
+        let said =
+            ["t_gone is left out", "t_before is left out", "t_lost: its backups are missing"];
+        says(&new, &format!("restore --all {place}"), 1, &said)?;
+        run(&new, &format!("restore --all {place} --allow-unarchived"))?;
+        run(&new, &format!("restore t_gone {place}"))?;
+        assert_eq!(state(&new).await?, "t_after [1], t_gone [1], t_later [2]");
+    }
+    Ok(())
+}
+
+/// True once the schedule has left the list of the first or the second run.
+fn has_list(place: &str, cluster: &Cluster, run: usize) -> bool {
+    let file = format!("{place}/_lists/{}-all.json", id_of(cluster).unwrap_or_default());
+    fs::read_to_string(file).is_ok_and(|list| list.contains(["t_before", "t_after"][run - 1]))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_that_sees_only_some_databases_leaves_the_others_alone() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = cluster.scratch("place");
+    for name in ["shop", "t_a", "t_b"] {
+        create(&cluster, name, [1]).await?;
+    }
+    run(&cluster, &format!("backup --all {place}"))?;
+    run(&cluster, "user add ann --role t_a=admin")?;
+    let token = cluster.scratch("token");
+    fs::write(&token, run(&cluster, "user token ann")?)?;
+    run(&cluster, "access on")?;
+
+    run(&cluster, &format!("backup t_* {place}"))?;
+    for which in ["--all", "t_*"] {
+        printed(&cluster.quire(&["backup", which, &place, "--token-file", &token])?)?;
+    }
+    check_all(&place, "shop [1], t_a [1], t_b [1]").await
+}
+
+/// The list of databases has reached the place, and the first file of a new tenant has not.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&old, &format!("archive on --all {place}"))?;
+    settle(&old).await?;
+    run(&old, "database copy shop t_new")?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    let root = Path::new(&place).join("_archive");
+    let name = file_names(&root)?.into_iter().find(|it| it.ends_with("-facts.json"));
+    let list = root.join(name.context("the facts")?);
+    let mut facts: Value = serde_json::from_slice(&fs::read(&list)?)?;
+    let id =
+        facts["databases"].as_array().and_then(|all| all.last()).context("t_new")?["id"].clone();
+    facts["archived"][id.to_string()] = 0.into();
+    fs::write(&list, facts.to_string())?;
+    let directory = root.join(format!("{}-{id}", facts["cluster"].as_str().context("a cluster")?));
+    let on_its_way = old.scratch("on_its_way");
+    fs::rename(&directory, &on_its_way)?;
+
+    let new = start_another().await?;
+    std::thread::scope(|scope| {
+        // The bucket's delay.
+        scope.spawn(|| {
+            std::thread::sleep(Duration::from_secs(1));
+            fs::rename(&on_its_way, &directory)
+        });
+        run(&new, &format!("restore --all {place} --as-of latest --no-archives"))
+    })?;
+    assert_eq!(state(&new).await?, "shop [1], t_new [1]");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_discarded_restore_is_no_rival_of_the_next_one() -> Result<()> {
+    let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
+    run(&first, "cluster name production")?;
+    let time = moment().await;
+    insert(&first, "shop", [-1]).await?;
+    settle(&first).await?;
+    first.kill(1)?;
+
+    let discarded = start_another().await?;
+    run(&discarded, &format!("restore --all {place} --as-of latest"))?;
+    settle(&discarded).await?;
+    drop(discarded);
+    let kept = start_another().await?;
+    run(&kept, &format!("restore --all {place} --as-of {time}"))?;
+    insert(&kept, "shop", [2]).await?;
+    settle(&kept).await?;
+
+    let trial = start_another().await?;
+    run(&trial, &format!("restore --all {place} --as-of latest --no-archives"))?;
+    assert_eq!(state(&trial).await?, "shop [1, 2]");
+    run(&kept, "restore shop --as-of latest --into now")?;
+    run(&kept, &format!("restore shop --as-of {time} --into then"))?;
+    assert_eq!(state(&kept).await?, "now [1, 2], shop [1, 2], then [1]");
+    Ok(())
+}

@@ -1,0 +1,93 @@
+//! No restore gives a token another customer's rows, and no encrypted data is written out plain.
+
+use super::settings::change_key;
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let place = cluster.scratch("place");
+    create(&cluster, "t_acme", [1]).await?;
+    run(&cluster, "user add app --role t_*=write")?;
+    run(&cluster, "user token app --database t_acme")?;
+    run(&cluster, &format!("backup t_acme {place}"))?;
+    let restore = format!("restore t_acme {place}");
+    run(&cluster, &format!("{restore} --replace"))?;
+
+    run(&cluster, "database drop t_acme")?;
+    run(&cluster, "user token app --database t_acme")?;
+    let refused = |words: &str| says(&cluster, words, 1, &["--keep-tokens", "nothing was changed"]);
+    refused(&restore)?;
+    run(&cluster, "database create t_acme")?;
+    refused(&restore)?;
+    create(&cluster, "t_acme", [2]).await?;
+    refused(&format!("{restore} --replace"))?;
+    refused(&format!("restore --all {place} --replace"))?;
+    assert_eq!(rows(&cluster, "t_acme").await?, [2]);
+
+    run(&cluster, &format!("{restore} --replace --keep-tokens"))?;
+    assert_eq!(rows(&cluster, "t_acme").await?, [1]);
+
+    // A new cluster may get its users first.
+    let new = start_another().await?;
+    run(&new, "user add app --role t_acme=write")?;
+    run(&new, &format!("restore --all {place}")).map(drop)
+}
+
+fn is_encrypted(place: &str) -> Result<bool> {
+    let names = file_names(&Path::new(place).join("shop"))?;
+    Ok(!names.is_empty() && names.iter().all(|it| it.ends_with(".zst.age")))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_by_hand_has_the_clusters_keys() -> Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    create(&cluster, "shop", [1]).await?;
+    let identity = cluster.scratch("identity");
+    change_key(&cluster, &identity)?;
+    run(&cluster, "user add ann --role shop=admin")?;
+    let token = cluster.scratch("token");
+    fs::write(&token, run(&cluster, "user token ann")?)?;
+
+    let [all, one, alone, file] = ["all", "one", "alone", "shop.zst"].map(|it| cluster.scratch(it));
+    run(&cluster, &format!("backup --all {all}"))?;
+    run(&cluster, &format!("backup shop {file}"))?;
+    run(&cluster, &format!("backup verify {file}"))?;
+    run(&cluster, &format!("backup shop {file}.age"))?;
+    run(&cluster, &format!("backup verify {file}.age --identity {identity}"))?;
+    let follower = cluster.address(2).to_owned();
+    printed(&cluster.quire(&["backup", "shop", &one, "--at", &follower])?)?;
+    run(&cluster, "access on")?;
+    printed(&cluster.quire(&["backup", "shop", &one, "--token-file", &token])?)?;
+    ensure!(is_encrypted(&all)? && is_encrypted(&one)?);
+
+    run(&cluster, "access off")?;
+    printed(&cluster.quire(&["backup", "shop", &one, "--at", &follower])?)?;
+    cluster.kill(1)?;
+    printed(&cluster.quire(&["backup", "shop", &alone, "--at", &follower])?)?;
+    ensure!(is_encrypted(&alone)?, "a member without a leader knows the keys too");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn encrypted_backups_reach_no_plain_archive() -> Result<()> {
+    let old = Cluster::start(1).await?;
+    create(&old, "shop", [1]).await?;
+    let (identity, place) = (old.scratch("identity"), old.scratch("place"));
+    let given_up = change_key(&old, &identity)?;
+    let key = change_key(&old, &identity)?;
+    run(&old, &format!("backup --all {place}"))?;
+
+    let other = start_another().await?;
+    run(&other, &format!("archive on --all {} --except scratch", other.scratch("plain")))?;
+    let one = format!("restore shop {place} --identity {identity}");
+    says(&other, &one, 1, &["--allow-plain", "nothing was changed"])?;
+    run(&other, &format!("{one} --into scratch"))?;
+    run(&other, &format!("{one} --allow-plain"))?;
+
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place} --identity {identity}"))?;
+    let keys = says(&new, "backup encrypt", 0, &[&key])?;
+    ensure!(!keys.contains(&given_up), "{keys}");
+    Ok(())
+}

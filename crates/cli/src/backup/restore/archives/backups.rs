@@ -1,0 +1,217 @@
+//! Adds what the backups beside the archives have: later versions, databases without an archive, and
+//! what their lists know of later drops and renames.
+//!
+//! *Invariant*: a backup takes the place of a line only if it is of the same database, and its
+//! cluster has no fork. A backup that cannot be read never stops the restore of an archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+
+use quire_base::{DatabaseId, DatabaseName};
+
+use super::super::backups::{self, Candidate, Candidates, Lists};
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::{End, Files, Saved, Source, Unsaved};
+use super::Several;
+
+/// The name of a database at one position of the log. It is `None` after a drop.
+struct Sighting {
+    name: Option<String>,
+    log_index: u64,
+}
+
+impl Sighting {
+    /// Goes on to what the database's last backup and the lists have seen later.
+    fn follow(
+        mut self,
+        (cluster, id): (&str, DatabaseId),
+        backup: Option<&Candidate>,
+        lists: &Lists,
+    ) -> Sighting {
+        if let Some(Candidate { header, .. }) = backup
+            && let Some(log_index) = header.log_index.filter(|it| *it > self.log_index)
+        {
+            self = Sighting { name: Some(header.database.clone()), log_index };
+        }
+        for list in lists.of(cluster) {
+            let log_index = list.inventory.log_index;
+            let name = list.by_id(id).map(|it| it.name.clone());
+            let is_covered = self.name.as_ref().is_some_and(|it| list.inventory.covers(it));
+            if log_index > self.log_index && (name.is_some() || is_covered) {
+                self = Sighting { name, log_index };
+            }
+        }
+        self
+    }
+}
+
+impl Several<'_> {
+    /// Returns the names that have passed to another database than the archives know.
+    pub(super) async fn add_backups(&self, source: &mut Source) -> Result<BTreeSet<String>> {
+        let lists = Lists::read(&self.place).await.unwrap_or_default();
+        let (found, _) = backups::find_all(self.request, &self.place).await.unwrap_or_default();
+        self.doubt_about_successors(source, &found);
+
+        let cluster = self.plan.cluster.as_str();
+        let mut newest = backups::newest_by_id(&found, cluster);
+        let facts = self.survey.facts.get(cluster);
+        let listed_index = facts.map_or(0, |it| it.next_index.saturating_sub(1));
+
+        let mut all = Vec::new();
+        let archived =
+            BTreeMap::from_iter(source.saved.iter().map(|it| (it.name.to_string(), it.id)));
+        for saved in std::mem::take(&mut source.saved) {
+            let (Some(id), Some(line)) = (saved.id, saved.line()) else { continue };
+            let backup = newest.remove(&id).map(|(_, backup)| backup);
+            let log_index = match saved.end {
+                // The operator has asked for it.
+                Some(End::Dropped) => u64::MAX,
+                _ => line.end_index().unwrap_or(0).max(listed_index),
+            };
+            let seen = Sighting { name: Some(saved.name.to_string()), log_index };
+            let saved = match backup.filter(|it| line.is_continued_by(&it.header)) {
+                Some(later) => Saved::of_listed(saved.name, &later.backup, &later.header),
+                None => saved,
+            };
+            all.push((saved, seen.follow((cluster, id), backup, &lists)));
+        }
+
+        let planned = self.plan.ids();
+        for (id, (candidates, backup)) in newest {
+            let Candidate { header, .. } = backup;
+            let seen = match facts.and_then(|facts| facts.database(id)) {
+                Some(known) => {
+                    let name = known.until_ms.is_none().then(|| known.name.clone());
+                    Sighting { name, log_index: listed_index }
+                }
+                None if id < listed_index => Sighting { name: None, log_index: listed_index },
+                None => Sighting { name: Some(header.database.clone()), log_index: id },
+            };
+            let seen = seen.follow((cluster, id), Some(backup), &lists);
+            let is_for = |it: &Unsaved| match it.id {
+                Some(own) => own == id,
+                None => seen.name.as_ref() == Some(&it.doubt.about),
+            };
+            let unsaved = source.unsaved.iter().position(is_for);
+            if unsaved.is_none() && planned.contains(&id) {
+                continue;
+            }
+
+            let mut saved = Saved::of_listed(candidates.name.clone(), &backup.backup, header);
+            if let Some(error) = candidates.damage_after(backup) {
+                saved.doubts.push(Doubt::of_error(&candidates.name, error));
+            }
+            match unsaved.map(|at| (at, source.unsaved[at].version_min)) {
+                Some((_, None)) => continue,
+                Some((at, Some(version))) if header.version < version && seen.name.is_some() => {
+                    let text = format!(
+                        "{} (--allow-stale restores its backup of version {})",
+                        source.unsaved.remove(at).doubt.text,
+                        header.version
+                    );
+                    saved.doubts.push(Doubt::about(&candidates.name, Kind::Outdated, text));
+                }
+                Some((at, Some(_))) => drop(source.unsaved.remove(at)),
+                None => {}
+            }
+            all.push((saved, seen));
+        }
+
+        let mut passed_on = self.assign_names(source, all)?;
+        lists.add_lacking(self.request, source, |list, listed| {
+            let is_known = facts.is_some_and(|it| it.database(listed.id).is_some());
+            is_known || list.inventory.log_index <= listed_index || !self.wants(&listed.name)
+        });
+        let is_replacement = |saved: &Saved| {
+            let is_import =
+                matches!(&saved.files, Files::Backup { header, .. } if header.is_imported);
+            is_import || archived.get(saved.name.as_str()) == Some(&saved.id)
+        };
+        // An import keeps the tokens of the database that it replaces.
+        for saved in source.saved.iter().filter(|it| is_replacement(it)) {
+            passed_on.remove(saved.name.as_str());
+        }
+        Ok(passed_on)
+    }
+
+    /// Gives each name to the database that was last seen with it. Returns the names that a database
+    /// of the archives' list has lost since.
+    fn assign_names(
+        &self,
+        source: &mut Source,
+        mut all: Vec<(Saved, Sighting)>,
+    ) -> Result<BTreeSet<String>> {
+        let facts = self.survey.facts.get(&self.plan.cluster);
+        let mut lost = BTreeSet::new();
+        let mut holders: BTreeMap<String, Saved> = BTreeMap::new();
+        all.sort_by_key(|(_, seen)| seen.log_index);
+        for (mut saved, Sighting { name, .. }) in all {
+            let known = facts.zip(saved.id).and_then(|(facts, id)| facts.database(id));
+            let listed = known.filter(|it| it.until_ms.is_none()).map(|it| &it.name);
+            lost.extend(listed.filter(|it| Some(*it) != name.as_ref()).cloned());
+
+            let Some(name) = name else {
+                let text = format!("{} is left out, because that database {GONE}", saved.name);
+                source.doubts.push(Doubt::new(Kind::LeftOut, text));
+                continue;
+            };
+            if !self.wants(&name) {
+                continue;
+            }
+            if let Some(earlier) = holders.remove(&name) {
+                lost.insert(name.clone());
+                saved.doubts.push(doubt_about_namesake(&name, &earlier, &saved));
+            }
+            saved.rename(DatabaseName::new(&name)?);
+            holders.insert(name, saved);
+        }
+
+        // An operator must first settle what becomes of the other database of that name.
+        let failing = source.unsaved.iter().filter(|it| it.version_min.is_none());
+        for Unsaved { doubt, .. } in failing {
+            holders.extract_if(.., |name, it| *name == doubt.about && it.line().is_none()).count();
+        }
+        source.saved = holders.into_values().collect();
+        Ok(lost)
+    }
+
+    /// A successor of the cluster may make only backups.
+    fn doubt_about_successors(&self, source: &mut Source, found: &[Candidates]) {
+        if source.is_completed || self.request.accepts_stale() {
+            return;
+        }
+        for candidates in found.iter().filter(|it| self.wants(it.name.as_str())) {
+            let Some(choice) = self.plan.targets.get(candidates.name.as_str()) else { continue };
+            let is_later =
+                |it: &&Candidate| backups::may_succeed(&it.backup, &it.header, choice.line);
+            if let Some(Candidate { backup, header }) = candidates.all.iter().rfind(is_later) {
+                let text = format!(
+                    "another cluster has made the later backup {}: restore with --from-cluster {} \
+                     and without --as-of, or give --allow-stale",
+                    backup.file,
+                    header.cluster_or_unnamed()
+                );
+                let about = format!("the last commits of {}", candidates.name);
+                source.doubts.push(Doubt::about(about, Kind::LaterBackup, text));
+            }
+        }
+    }
+}
+
+const GONE: &str = "was dropped or replaced";
+
+/// Any client can create a dropped database again, and the operator may want the dropped one.
+fn doubt_about_namesake(name: &str, earlier: &Saved, later: &Saved) -> Doubt {
+    match &later.files {
+        Files::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {
+            let text = format!(
+                "two databases have had this name, and the earlier one may have been dropped by \
+                 mistake: restore it alone, with --as-of {} or from the file {file}",
+                earlier.version
+            );
+            Doubt::about(name, Kind::Lacking, text)
+        }
+        _ => Doubt::new(Kind::PassedLine, format!("an earlier {name} {GONE}")),
+    }
+}

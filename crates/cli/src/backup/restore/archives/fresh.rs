@@ -1,0 +1,47 @@
+//! Lets a restore read the place of a cluster that still runs, as a rehearsal does. That cluster
+//! writes its list of databases and their files one after the other, so a survey can fall between.
+//!
+//! *Invariant*: what the first survey has found missing either arrives, or fails the restore.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::Result;
+use tokio::time::Instant;
+
+use quire_base::millis;
+
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::Source;
+
+/// A change of this age may still be on its way to the place.
+const AGE_MAX: Duration = Duration::from_secs(60);
+
+const WAIT_MAX: Duration = Duration::from_secs(15);
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// A wrong clock only costs or spares a wait.
+pub(super) fn is_fresh(time_ms: u64) -> bool {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    millis(now).saturating_sub(time_ms) < millis(AGE_MAX)
+}
+
+/// Repeats `survey` until the files have arrived that the first one awaited.
+pub(super) async fn await_files(survey: impl AsyncFn() -> Result<Source>) -> Result<Source> {
+    let awaited = |source: &Source| {
+        BTreeSet::from_iter(source.unsaved.iter().filter(|it| it.is_awaited).map(|it| it.id))
+    };
+    let mut source = survey().await?;
+    let first = awaited(&source);
+    let deadline = Instant::now() + WAIT_MAX;
+    while !awaited(&source).is_disjoint(&first) && Instant::now() < deadline {
+        tokio::time::sleep(PAUSE).await;
+        source = survey().await?;
+    }
+
+    for later in source.unsaved.iter_mut().filter(|it| it.is_awaited && !first.contains(&it.id)) {
+        let text = "it is not restored, because it was made or dropped during this restore";
+        later.doubt = Doubt::about(&later.doubt.about, Kind::NotKept, text);
+    }
+    Ok(source)
+}

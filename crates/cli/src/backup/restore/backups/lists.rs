@@ -1,0 +1,134 @@
+//! What the lists of databases in a place say about its backups.
+//!
+//! *Invariant*: a list speaks only of the names that it covers, and of what came before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+
+use quire_backup::inventory::{Inventory, Listed};
+use quire_backup::{Header, Place};
+use quire_base::DatabaseId;
+
+use super::super::Request;
+use super::super::doubts::{Doubt, Kind};
+use super::super::source::{Source, Unsaved};
+
+/// One list, with its databases by id and by name.
+pub(in crate::backup::restore) struct List {
+    pub inventory: Inventory,
+    by_id: BTreeMap<DatabaseId, usize>,
+    by_name: BTreeMap<String, usize>,
+}
+
+impl List {
+    pub fn by_id(&self, id: DatabaseId) -> Option<&Listed> {
+        self.by_id.get(&id).map(|at| &self.inventory.databases[*at])
+    }
+
+    pub fn by_name(&self, name: &str) -> Option<&Listed> {
+        self.by_name.get(name).map(|at| &self.inventory.databases[*at])
+    }
+}
+
+/// The lists of a place, the oldest of each cluster first.
+#[derive(Default)]
+pub(in crate::backup::restore) struct Lists {
+    all: Vec<List>,
+    /// The clusters with a list that cannot be read, and why.
+    unread: Vec<(String, anyhow::Error)>,
+}
+
+impl Lists {
+    /// Read them before the backups. A run that goes on meanwhile then adds only later files.
+    pub async fn read(place: &Place) -> Result<Lists> {
+        let mut lists = Lists::default();
+        for (cluster, read) in Inventory::read_all(place).await? {
+            match read {
+                Ok(inventory) => {
+                    let positions = || inventory.databases.iter().enumerate();
+                    let by_id = positions().map(|(at, it)| (it.id, at)).collect();
+                    let by_name = positions().map(|(at, it)| (it.name.clone(), at)).collect();
+                    lists.all.push(List { inventory, by_id, by_name });
+                }
+                Err(error) => lists.unread.push((cluster, error)),
+            }
+        }
+        lists.all.sort_by_key(|it| it.inventory.log_index);
+        Ok(lists)
+    }
+
+    pub fn of<'a>(&'a self, cluster: &str) -> impl DoubleEndedIterator<Item = &'a List> {
+        self.all.iter().filter(move |it| it.inventory.cluster == cluster)
+    }
+
+    /// Returns the last list of `cluster` that covers the name.
+    pub fn covering(&self, cluster: &str, name: &str) -> Option<&List> {
+        self.of(cluster).rfind(|it| it.inventory.covers(name))
+    }
+
+    /// Says what a later list shows to have become of the database of `backup`, if it has lost its
+    /// name.
+    pub fn why_gone(&self, backup: &Header) -> Option<String> {
+        let list = self.covering(backup.cluster.as_ref()?, &backup.database)?;
+        if !list.inventory.is_later_than(backup) {
+            return None;
+        }
+        match (list.by_id(backup.database_id?), list.by_name(&backup.database)) {
+            (Some(own), _) if own.name == backup.database => None,
+            (Some(own), _) => Some(format!("was renamed to {}", own.name)),
+            // After a drop by mistake, any client can have created that empty database.
+            (None, Some(holder)) if holder.version == 0 => None,
+            (None, Some(_)) => Some("was replaced".to_owned()),
+            (None, None) => Some(format!("no longer existed at {}", list.inventory.taken)),
+        }
+    }
+
+    /// Finds what the lists of the source's cluster have, and the source lacks. `is_settled` is true
+    /// for a database of which something later than that list is known.
+    pub fn add_lacking(
+        &self,
+        request: &Request<'_>,
+        source: &mut Source,
+        is_settled: impl Fn(&List, &Listed) -> bool,
+    ) {
+        let cluster = source.cluster.clone();
+        for (_, error) in self.unread.iter().filter(|(of, _)| *of == cluster) {
+            let text =
+                format!("{error:#}, so databases may be missing (--allow-stale accepts that)");
+            source.doubts.push(Doubt::about("the list of databases", Kind::NoList, text));
+        }
+
+        let own =
+            source.saved.iter().enumerate().filter(|it| it.1.cluster.as_ref() == Some(&cluster));
+        let by_id: BTreeMap<_, _> = own.filter_map(|(at, it)| Some((it.id?, at))).collect();
+        let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.doubt.about.clone()));
+        for list in self.of(&cluster) {
+            for listed @ Listed { id, name, version } in &list.inventory.databases {
+                let is_last =
+                    self.covering(&cluster, name).is_some_and(|it| std::ptr::eq(it, list));
+                if *version == 0 || !is_last || !request.covers(name) || failed.contains(name) {
+                    continue;
+                }
+                match by_id.get(id).map(|at| &mut source.saved[*at]) {
+                    Some(saved) if saved.version < *version => {
+                        let text = format!(
+                            "its backup of version {version} is missing (--allow-stale restores \
+                             version {})",
+                            saved.version
+                        );
+                        saved.doubts.push(Doubt::about(name, Kind::Outdated, text));
+                    }
+                    None if !is_settled(list, listed) => {
+                        let text = "its backups are missing (--allow-unarchived accepts that)";
+                        let doubt = Doubt::about(name, Kind::Unarchived, text);
+                        let unsaved =
+                            Unsaved { id: Some(*id), may_stay: true, ..Unsaved::of(doubt) };
+                        source.unsaved.push(unsaved);
+                    }
+                    Some(_) | None => {}
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Chooses between the archives and the backups of one place. A schedule can go on while an archive
+//! is off or fails, and an archive usually has the commits since the last backup.
+//!
+//! A missing database gets the later of the two. A file, a time, a version, `--into`, and the
+//! replacement of a live database get what the command names: they are how an operator goes back.
+//!
+//! *Invariant*: only ids, versions and positions in the log say which state is later, never a clock.
+
+use anyhow::{Context as _, Result};
+
+use quire_backup::encryption::Identities;
+use quire_backup::history::{AsOf, Line, Survey};
+use quire_backup::listing::{self, Found};
+use quire_backup::{Header, Place};
+use quire_base::DatabaseName;
+
+use super::doubts::{Doubt, Kind};
+use super::running::{read_identity, written_names};
+use super::source::{Files, Saved, Source};
+use super::{Extent, Request, archives, backups};
+
+pub(super) async fn survey(request: &Request<'_>, keys: &Identities) -> Result<Source> {
+    match (request.args.past.as_of, &request.extent) {
+        (Some(AsOf::Latest), Extent::One(name)) => one_from_archive(request, name, keys).await,
+        (Some(as_of), Extent::One(name)) => archives::one(request, name, as_of, None, keys).await,
+        (Some(as_of), _) => archives::several(request, as_of, None, keys).await,
+        (None, Extent::One(name)) => one_from_backups(request, name, keys).await,
+        (None, _) => several_from_backups(request, keys).await,
+    }
+}
+
+/// False if the operator may want an earlier state of the database `name` of `cluster`.
+async fn wants_latest(request: &Request<'_>, cluster: &str, name: &DatabaseName) -> Result<bool> {
+    let args = request.args;
+    if args.into.is_some() || !args.replace {
+        return Ok(args.into.is_none());
+    }
+    let is_own = read_identity(&args.cluster.api()).await?.continues(cluster);
+    Ok(!is_own || !written_names(request).await?.contains(name.as_str()))
+}
+
+/// True when `line` has a later state of the name than `backup` has.
+fn outruns(line: &Line, backup: &Header) -> bool {
+    let Some((cluster, id)) = backup.cluster.as_deref().zip(backup.database_id) else {
+        return false;
+    };
+    if line.cluster() != cluster {
+        return line.is_heir_of(cluster);
+    }
+    if line.id() == id {
+        return line.last_version() > backup.version;
+    }
+    let is_later = match line.end_index().zip(backup.log_index) {
+        Some((of_line, of_backup)) => of_line > of_backup,
+        None => line.id() > id,
+    };
+    is_later && line.database() == backup.database && line.last_version() > 0
+}
+
+/// True when `backup` has all that the archives know of its name, and no archive goes on with it.
+fn stands_alone(backup: &Header, survey: &Survey) -> bool {
+    let is_passed = |line: &Line| {
+        let goes_on = Some(line.id()) == backup.database_id && line.why_stale().is_none();
+        Some(line.cluster()) == backup.cluster.as_deref()
+            && !(goes_on || line.is_fork() || outruns(line, backup))
+    };
+    let facts = backup.cluster.as_ref().and_then(|cluster| survey.facts.get(cluster));
+    let is_outdated = facts.zip(backup.database_id).is_some_and(|(facts, id)| {
+        let mut holders = facts.databases.iter().filter(|it| it.name == backup.database);
+        facts.archived.get(&id).is_some_and(|version| *version > backup.version)
+            || holders.any(|it| it.id > id && it.until_ms.is_none() && !it.is_empty)
+    });
+    survey.lines.iter().all(is_passed) && survey.unread_directories.is_empty() && !is_outdated
+}
+
+async fn one_from_archive(
+    request: &Request<'_>,
+    name: &DatabaseName,
+    keys: &Identities,
+) -> Result<Source> {
+    let from_archive = || archives::one(request, name, AsOf::Latest, None, keys);
+    let Some(place) = request.place.filter(|_| request.args.past.line.is_empty()) else {
+        return from_archive().await;
+    };
+    let place = Place::parse(place).await?;
+    // A backup that cannot be read never stops the restore of an archive.
+    let found = listing::survey(&place, name).await.unwrap_or_default();
+    if let Some(Found { header: Ok(newest), .. }) = found.last()
+        && stands_alone(newest, &Survey::read_one(&place, name.as_str(), &[]).await?)
+        && wants_latest(request, newest.cluster_or_unnamed(), name).await?
+    {
+        return backups::one(request, name, keys).await;
+    }
+
+    let mut source = from_archive().await?;
+    let Some(line) = source.saved.first().and_then(Saved::line).cloned() else { return Ok(source) };
+    let readable = || found.iter().filter_map(|it| Some((&it.backup, it.header.as_ref().ok()?)));
+    if let Some((backup, _)) = readable().rfind(|it| backups::may_succeed(it.0, it.1, &line)) {
+        let text = format!("another cluster has made the later backup {}", backup.file);
+        source.doubts.push(Doubt::new(Kind::LaterBackup, text));
+    }
+
+    let later = readable().filter(|(_, header)| line.is_continued_by(header));
+    if let Some((backup, header)) = later.max_by_key(|(_, header)| header.version) {
+        if wants_latest(request, line.cluster(), name).await? {
+            source.saved = vec![Saved::of_listed(name.clone(), backup, header)];
+        } else {
+            let text = format!("the backup {} is later than the archive", backup.file);
+            source.doubts.push(Doubt::new(Kind::Remark, text));
+        }
+    }
+    Ok(source)
+}
+
+async fn one_from_backups(
+    request: &Request<'_>,
+    name: &DatabaseName,
+    keys: &Identities,
+) -> Result<Source> {
+    let source = backups::one(request, name, keys).await?;
+    let Some(Files::Backup { header, .. }) = source.saved.first().map(|it| &it.files) else {
+        return Ok(source);
+    };
+    if source.is_chosen {
+        return Ok(source);
+    }
+
+    let place = Place::parse(request.place.unwrap_or_default()).await?;
+    // The key of a bucket may not reach the archives.
+    let survey = Survey::read_one(&place, name.as_str(), &[]).await.unwrap_or_default();
+    let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
+    if !survey.lines.iter().any(|line| line.cluster() == cluster && outruns(line, header))
+        || !wants_latest(request, cluster, name).await?
+    {
+        return Ok(source);
+    }
+    archives::one(request, name, AsOf::Latest, Some(cluster), keys).await.context(
+        "the archive has later commits than the backups: choose with --as-of, or name the file of \
+         a backup",
+    )
+}
+
+async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Result<Source> {
+    let place = Place::parse(request.place.unwrap_or_default()).await?;
+    let mut source = backups::several(request, &place, keys).await?;
+    let survey = Survey::read(&place, None).await.unwrap_or_default();
+    if request.args.allow_stale || survey.is_empty() {
+        backups::add_without_backup(request, &mut source, &survey);
+        return Ok(source);
+    }
+
+    let cluster = heir_of(request, &survey, &source.cluster);
+    let is_own = read_identity(&request.args.cluster.api()).await?.continues(cluster);
+    if !is_own && survey.lines.iter().any(|line| line.cluster() == cluster) {
+        return archives::several(request, AsOf::Latest, Some(cluster), keys).await.context(
+            "the archives may have later commits than the backups: choose with --as-of, or give \
+             --allow-stale to take only the backups",
+        );
+    }
+
+    // These are dropped databases, or those of a predecessor.
+    let written = written_names(request).await?;
+    for saved in source.saved.iter_mut().filter(|it| !is_own || !written.contains(it.name.as_str()))
+    {
+        let is_later = |line: &&Line| {
+            (Some(line.cluster()), Some(line.id())) == (saved.cluster.as_deref(), saved.id)
+                && line.last_version() > saved.version
+        };
+        if let Some(line) = survey.lines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
+            *saved = archives::saved_of(&saved.name, line, line.last_version(), true, None);
+        }
+    }
+    backups::add_without_backup(request, &mut source, &survey);
+    Ok(source)
+}
+
+/// Returns the cluster whose archives go on from the backups of `cluster`.
+fn heir_of<'a>(request: &Request<'_>, survey: &'a Survey, cluster: &'a str) -> &'a str {
+    let is_meant = request.args.from_cluster.as_deref() == Some(cluster);
+    if is_meant { cluster } else { survey.last_heir(cluster) }
+}

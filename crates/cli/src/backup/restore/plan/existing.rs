@@ -1,0 +1,74 @@
+//! Judges the databases of the running cluster that have the name of a saved one.
+//!
+//! *Invariant*: no restore succeeds while a saved database stays empty.
+
+use quire_base::DatabaseId;
+
+use super::super::Extent;
+use super::super::doubts::{Doubt, Kind};
+use super::super::running::Present;
+use super::super::source::Saved;
+use super::{Plan, Planner};
+
+impl<'a> Planner<'a, '_> {
+    /// For a database that exists, and may not be replaced.
+    pub(super) fn add_existing(&self, plan: &mut Plan<'a>, saved: &'a Saved, present: &Present) {
+        let name = &saved.name;
+        let only_missing = self.request.args.only_missing;
+        if self.is_back(saved, present) {
+            if present.was_written() && !only_missing {
+                let text = format!(
+                    "{name} was restored before, and keeps what was written to it since \
+                     (--replace sets it back)"
+                );
+                plan.doubts.push(Doubt::new(Kind::WrittenSince, text));
+            }
+            plan.done.push(saved);
+        } else if only_missing {
+            plan.doubts.extend(self.judge_kept(name.as_str(), saved.id));
+        } else {
+            plan.doubts.push(self.exists(saved, present));
+        }
+    }
+
+    /// True when an earlier run of this restore has brought the database.
+    pub(super) fn is_back(&self, saved: &Saved, present: &Present) -> bool {
+        let is_same = present.mark.as_ref() == Some(&saved.mark);
+        !self.request.is_one() && is_same
+    }
+
+    fn exists(&self, saved: &Saved, present: &Present) -> Doubt {
+        let or = match self.request.extent {
+            Extent::One(_) => ", or --into with a free name",
+            _ if self.is_stray(saved.id, present) => ", or rename it",
+            Extent::Set(_) | Extent::All => {
+                ", or --only-missing to restore just those that do not exist"
+            }
+        };
+        let name = &saved.name;
+        let text = format!("the database {name} exists: use --replace to replace it{or}");
+        Doubt::new(Kind::Exists, text)
+    }
+
+    /// True when `present` is not the saved database `id`, and no operator has put it there.
+    fn is_stray(&self, id: Option<DatabaseId>, present: &Present) -> bool {
+        let is_own = self.running.identity.continues(&self.source.cluster);
+        let is_original = is_own && id == Some(present.id);
+        // An old backup does not tell whose it is.
+        !is_original && !present.is_imported && id.is_some()
+    }
+
+    /// Judges a database that `--only-missing` leaves in the place of the saved database `id`.
+    pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Doubt> {
+        let present = self.present(name).filter(|it| self.is_stray(id, it))?;
+        let takes_over = self.request.is_all()
+            && !self.request.args.no_archives
+            && !self.running.identity.continues(&self.source.cluster);
+        let is_gated = self.running.gated.as_deref() == Some(name);
+
+        let text = "it exists here, but it began empty, and lacks the saved rows: restore it with \
+                    --replace";
+        let is_failure = takes_over || is_gated || present.has_rows != Some(true);
+        Some(Doubt::about(name, if is_failure { Kind::Lacking } else { Kind::Stays }, text))
+    }
+}

@@ -1,0 +1,156 @@
+//! Proves that no client has written to a database, so that a restore may take its place. A schema
+//! gate writes from the first start of a cluster on, so the version alone does not show that.
+//!
+//! The leader notes the version up to which all commits are the gate's. The first commit of a client
+//! leaves that note behind for good.
+//!
+//! *Invariant*: a version is noted only after it is applied. A commit that no leader has noted, as
+//! after a crash or under a leader of 0.17, counts as a client's.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::member::{Failure, Member};
+use crate::sqlite::Value;
+use quire_base::DatabaseId;
+use quire_store::pages::{Resolution, Store};
+
+/// The token by which a gate tells its connections from those that other members pass on.
+pub(crate) const TOKEN: &str = "schema-gate";
+
+const CREATE: &str =
+    "CREATE TABLE IF NOT EXISTS gate_commits(database INTEGER PRIMARY KEY, version INTEGER)";
+
+/// Commits that wait for their note. Those after a client's commit wait for ever.
+const UNNOTED_MAX: usize = 64;
+
+#[derive(Default)]
+pub(crate) struct GateCommits {
+    unnoted: Mutex<Unnoted>,
+    added: Notify,
+    noting: tokio::sync::Mutex<()>,
+}
+
+#[derive(Clone, Default)]
+struct Unnoted {
+    database: DatabaseId,
+    /// The epoch of each version.
+    epochs: BTreeMap<u64, u64>,
+}
+
+impl GateCommits {
+    /// Remembers that a gate has published `version`.
+    pub(crate) fn add(&self, database: DatabaseId, version: u64, epoch: u64) {
+        let mut unnoted = self.unnoted.lock();
+        if unnoted.database != database {
+            *unnoted = Unnoted { database, epochs: BTreeMap::new() };
+        }
+        if unnoted.epochs.len() < UNNOTED_MAX {
+            unnoted.epochs.insert(version, epoch);
+            self.added.notify_one();
+        }
+    }
+}
+
+/// Notes the gate's commits as they come, so that the next leader knows them too.
+pub(crate) async fn keep_noted(member: Arc<Member>) {
+    loop {
+        member.gate_commits.added.notified().await;
+        if let Err(error) = note_commits(&member).await {
+            tracing::debug!(%error, "the commits of the schema gate were not noted");
+        }
+    }
+}
+
+async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {
+    let _turn = member.gate_commits.noting.lock().await;
+    let Unnoted { database, epochs } = member.gate_commits.unnoted.lock().clone();
+    let store = member.catalog().by_id(database).filter(|_| !epochs.is_empty());
+    let Some(store) = store else { return Ok(()) };
+
+    let noted = read(member).await?.get(&database).copied().unwrap_or(0);
+    let mut last = noted;
+    while let Some(epoch) = epochs.get(&(last + 1)) {
+        let resolved = store.wait_applied(last + 1, *epoch).resolved();
+        match tokio::time::timeout(member.options().commit_timeout, resolved).await {
+            Ok(Resolution::Applied) => last += 1,
+            Ok(Resolution::Dropped { .. }) | Err(_) => break,
+        }
+    }
+    if last > noted {
+        write(member, database, last).await?;
+    }
+
+    let mut unnoted = member.gate_commits.unnoted.lock();
+    if unnoted.database == database {
+        unnoted.epochs.retain(|version, _| *version > last);
+    }
+    Ok(())
+}
+
+/// Notes that the commits of `import`, which is about to get the gate, are no client's either.
+pub(super) async fn note_import(member: &Arc<Member>, import: &Store) -> Result<(), Failure> {
+    let mut gone = Vec::from_iter(read(member).await?.into_keys());
+    gone.retain(|id| member.catalog().by_id(*id).is_none());
+    if !gone.is_empty() {
+        let remove = "DELETE FROM gate_commits WHERE database IN (SELECT value FROM json_each(?))";
+        super::write(member, CREATE, remove, vec![format!("{gone:?}").into()]).await?;
+    }
+    write(member, import.id(), import.applied().version).await
+}
+
+/// For each database with a gate: the last version before the first commit of a client.
+pub(crate) struct Proof(BTreeMap<DatabaseId, u64>);
+
+impl Proof {
+    /// On the leader. Take the versions to judge before this call, because the gate goes on.
+    pub(crate) async fn read(member: &Arc<Member>) -> Result<Proof, Failure> {
+        note_commits(member).await?;
+        Ok(Proof(read(member).await?))
+    }
+
+    /// True if only an import and the gate have written `version` of the database.
+    pub(crate) fn covers(&self, database: DatabaseId, version: u64) -> bool {
+        version <= self.0.get(&database).copied().unwrap_or(0)
+    }
+}
+
+async fn write(member: &Arc<Member>, database: DatabaseId, version: u64) -> Result<(), Failure> {
+    let row = [database, version].map(|it| Value::Integer(it.cast_signed()));
+    super::write(member, CREATE, "REPLACE INTO gate_commits VALUES(?, ?)", row.into()).await
+}
+
+async fn read(member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
+    Ok(versions_in(super::read(member, "SELECT * FROM gate_commits".to_owned()).await?))
+}
+
+fn versions_in(rows: Vec<Vec<Value>>) -> BTreeMap<DatabaseId, u64> {
+    let pair = |row: Vec<Value>| match row[..] {
+        [Value::Integer(database), Value::Integer(version), ..] => {
+            Some((database.cast_unsigned(), version.cast_unsigned()))
+        }
+        _ => None,
+    };
+    rows.into_iter().filter_map(pair).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{open_sample, rows};
+    use super::*;
+
+    #[test]
+    fn the_stored_sample_is_read() {
+        let connection = open_sample("gate-commits-1.sql");
+        connection.execute_batch(CREATE).unwrap();
+        let proof = Proof(versions_in(rows(&connection, "SELECT * FROM gate_commits")));
+        let asked = [(4, 7), (4, 8), (9, 0), (9, 1)];
+        assert_eq!(
+            asked.map(|(id, version)| proof.covers(id, version)),
+            [true, false, true, false]
+        );
+    }
+}
