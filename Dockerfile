@@ -9,15 +9,16 @@
 
 FROM rust:1.95-slim-bookworm AS build
 # SQLite and the allocator are compiled from source, which needs a C compiler and make.
-# Backups to S3 need the certificates.
+# Backups to S3 need the certificates, and SQL's 'localtime' needs the time zones.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates gcc libc6-dev make \
+    && apt-get install --yes --no-install-recommends ca-certificates gcc libc6-dev make tzdata \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 RUN cargo rustc --profile dist --locked --bin quire -- -C target-feature=+crt-static -C strip=symbols \
     && install -D target/dist/quire /image/usr/local/bin/quire \
     && install -D --mode 0644 /etc/ssl/certs/ca-certificates.crt /image/etc/ssl/certs/ca-certificates.crt \
+    && mkdir --parents /image/usr/share && cp --archive /usr/share/zoneinfo /image/usr/share \
     && install --directory --owner 10001 --group 10001 --mode 0700 /image/data \
     && install --directory --mode 1777 /image/tmp
 
@@ -26,6 +27,7 @@ COPY --from=build /image /
 ENV PATH=/usr/local/bin
 USER 10001:10001
 VOLUME /data
+# Only a default: `data_dir` in a configuration file wins over this value.
 ENV QUIRE_DATA_DIR=/data
 # The import of a dump sorts in temporary files, and the root may be read-only.
 ENV SQLITE_TMPDIR=/data

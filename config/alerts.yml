@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a member with a SQLite that lacks an option. Run `quire health`."
 
+      - alert: QuireCopyUnconfirmed
+        expr: max by (job, namespace, cluster) (quire_concerns{kind="copied"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "All voters have started from copies, so old backups pile up. Run `quire health`."
+
       - alert: QuireBackupFails
         expr: max by (job, namespace, cluster) (quire_concerns{kind="backups"}) == 1
         for: 5m

@@ -145,6 +145,8 @@ struct Node {
     address: String,
     /// Address at which the node listens, if it differs from `address`.
     listen: Option<String>,
+    /// Address that the node had before its last move.
+    moved_from: Option<String>,
     dir: PathBuf,
     child: Option<Child>,
     /// Set when `child` has exited and its status was read. Another process may now have its id.
@@ -413,8 +415,14 @@ impl Cluster {
         Ok(id)
     }
 
-    /// Gives a node a new address from its next start.
+    /// Moves a node to a new address from its next start.
     pub fn readdress(&mut self, id: usize) -> Result<()> {
+        self.node_mut(id).move_to(free_address()?);
+        Ok(())
+    }
+
+    /// Like [`Cluster::readdress`], but the node does not name its old address.
+    pub fn misplace(&mut self, id: usize) -> Result<()> {
         self.node_mut(id).address = free_address()?;
         Ok(())
     }
@@ -424,7 +432,7 @@ impl Cluster {
     pub fn trade_addresses(&mut self, ids: &[usize]) {
         let addresses: Vec<String> = ids.iter().map(|id| self.address(*id).to_owned()).collect();
         for (id, address) in ids.iter().zip(addresses.into_iter().cycle().skip(1)) {
-            self.node_mut(*id).address = address;
+            self.node_mut(*id).move_to(address);
         }
     }
 
@@ -590,6 +598,7 @@ impl Node {
             id,
             address,
             listen,
+            moved_from: None,
             dir,
             child: None,
             is_reaped: false,
@@ -597,6 +606,10 @@ impl Node {
             founds,
             flags,
         })
+    }
+
+    fn move_to(&mut self, address: String) {
+        self.moved_from = Some(std::mem::replace(&mut self.address, address));
     }
 
     fn log_path(&self) -> PathBuf {
@@ -628,6 +641,9 @@ impl Node {
         command.arg("--dir").arg(&self.dir).args(["--address", &self.address]);
         if let Some(listen) = &self.listen {
             command.args(["--listen", listen]);
+        }
+        if let Some(old) = self.moved_from.as_ref().filter(|_| options.program.is_none()) {
+            command.args(["--moved-from", old]);
         }
         if options.listed {
             command.args(["--cluster", &all.join(",")]);

@@ -65,12 +65,13 @@ pub(crate) struct SecretArgs {
 
 impl SecretArgs {
     fn read(&self) -> Result<Secret> {
-        let path = self.secret_file.clone().unwrap_or_else(|| self.dir.join(SECRET_FILE));
+        let dir = quire_config::local::data_dir(&self.dir);
+        let path = self.secret_file.clone().unwrap_or_else(|| dir.join(SECRET_FILE));
         let bytes = std::fs::read(&path).with_context(|| {
             format!("cannot read the secret {} (see --secret-file)", path.display())
         })?;
         // The command also runs on machines without a member.
-        let file = self.dir.join(marks::FILE);
+        let file = dir.join(marks::FILE);
         let kept = std::fs::read(&file).map_or(Ok(Vec::new()), |bytes| marks::decode(&bytes));
         let kept = kept.with_context(|| file.display().to_string())?;
         let name = path.display();

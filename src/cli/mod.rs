@@ -11,6 +11,7 @@
 
 mod cert;
 mod dqlite;
+mod image;
 mod recover;
 #[cfg(test)]
 mod reference;

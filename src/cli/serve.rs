@@ -6,6 +6,7 @@
 //! *Invariant*: the process ends within [`STOP_MAX`] after SIGTERM or SIGINT. A second such signal
 //! ends it at once.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -13,6 +14,7 @@ use clap::Args;
 use tokio::runtime::Builder;
 use tokio::signal::unix::SignalKind;
 
+use super::image;
 use crate::node::{Config, Node};
 
 use quire_cli::args::{LogArgs, NodeArgs};
@@ -40,6 +42,15 @@ pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
     let in_container = std::env::var(variables::IN_CONTAINER).is_ok_and(|value| value == "true");
     let config = Config { accept_loss: args.accept_loss, in_container, ..args.node.load(log)? };
     logging::start(&config.log)?;
+    // A parent process, such as `quire up`, has directories of its own for its nodes.
+    let volume = Path::new(variables::VOLUME);
+    if in_container && !args.parent_pipe && config.data_dir != volume {
+        let has_default = std::env::var_os(variables::DATA_DIR).is_some_and(|dir| dir == volume);
+        image::check_volume(&config, volume, has_default && args.node.dir.is_none())?;
+        if has_default {
+            image::link_control_socket(&config, volume);
+        }
+    }
     for warning in config.warnings() {
         tracing::warn!("{warning}");
     }
@@ -86,7 +97,7 @@ async fn serve(
             return Ok(());
         }
     };
-    tracing::info!(address = node.address(), "serving");
+    tracing::info!(address = node.address(), dir = %config.data_dir.display(), "serving");
     notify("READY=1");
     log_ignored_variables();
     let ended = loop {

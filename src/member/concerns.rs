@@ -17,6 +17,8 @@ pub(crate) enum Concern {
     Backups,
     /// A continuous archive fails, lags, or has a gap.
     Archive,
+    /// All voters have started from copies, so nothing is deleted at the destinations.
+    Copied,
     /// A certificate is not valid, or its new file was refused.
     Certificates,
     /// The SQLite of a member lacks an option.
@@ -28,11 +30,12 @@ pub(crate) enum Concern {
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 8] = [
+    pub(crate) const ALL: [Concern; 9] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
         Concern::Archive,
+        Concern::Copied,
         Concern::Certificates,
         Concern::Build,
         Concern::Members,
@@ -46,6 +49,7 @@ impl Concern {
             Concern::Checkpoints => "checkpoints",
             Concern::Backups => "backups",
             Concern::Archive => "archive",
+            Concern::Copied => "copied",
             Concern::Certificates => "certificates",
             Concern::Build => "build",
             Concern::Members => "members",

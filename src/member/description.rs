@@ -13,6 +13,8 @@ pub struct Description {
     pub may_lead: bool,
     /// True if the member admits clients, and is not giving up its vote.
     pub lets_in: bool,
+    /// True if the member has started from a copy, and is not settled yet.
+    pub(crate) is_copy: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
@@ -25,6 +27,7 @@ pub struct Description {
 const LEADS: u8 = 1;
 const MAY_LEAD: u8 = 2;
 const LETS_IN: u8 = 4;
+const IS_COPY: u8 = 64;
 
 /// Members up to 0.17 send no release, and judge the others by these bits.
 const SINCE_0_14: u8 = 8 | 16;
@@ -32,7 +35,12 @@ const SINCE_0_16: u8 = 32;
 
 impl Description {
     pub(crate) fn encode(self) -> Bytes {
-        let bits = [(self.leads, LEADS), (self.may_lead, MAY_LEAD), (self.lets_in, LETS_IN)];
+        let bits = [
+            (self.leads, LEADS),
+            (self.may_lead, MAY_LEAD),
+            (self.lets_in, LETS_IN),
+            (self.is_copy, IS_COPY),
+        ];
         let bits: u8 = bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum();
 
         let mut out = BytesMut::new();
@@ -53,6 +61,7 @@ impl Description {
             leads: has(LEADS),
             may_lead: has(MAY_LEAD),
             lets_in: has(LETS_IN),
+            is_copy: has(IS_COPY),
             failure_domain: reader.u64()?,
             weight: reader.u64()?,
             release: if !reader.is_empty() {
@@ -81,6 +90,7 @@ mod tests {
             leads: false,
             may_lead: true,
             lets_in: false,
+            is_copy: false,
             failure_domain: 2,
             weight: 3,
             release: Release { major: 1, minor: 4 },
@@ -92,6 +102,10 @@ mod tests {
         let leader = Description { leads: true, may_lead: false, lets_in: true, ..described };
         assert_eq!(leader.encode()[0], 61);
         assert_eq!(Description::decode(&leader.encode()), Ok(leader));
+
+        let copy = Description { is_copy: true, ..leader };
+        assert_eq!(copy.encode()[0], 125);
+        assert_eq!(Description::decode(&copy.encode()), Ok(copy));
     }
 
     #[test]

@@ -285,6 +285,7 @@ impl Member {
     delegate! { shared:
         pub(crate) async fn releases(&self, limit: Duration) -> Vec<(NodeId, Option<Release>)>;
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
+        pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description>;
         pub(crate) async fn progress(&self) -> Option<Progress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
         pub async fn checkpoint(&self) -> Result<Option<u64>, Failure>;

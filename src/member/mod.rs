@@ -62,7 +62,7 @@ pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
-    archives, builds, database_settings, events, gate_commits, keys_off, lease_reads, losses,
-    naming, origins, read as read_system, replicas,
+    archives, builds, copies, database_settings, events, gate_commits, keys_off, lease_reads,
+    losses, naming, origins, read as read_system, replicas,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
+use crate::raft::clusters::Fingerprint;
 use crate::raft::messages::{Inquiry, PeerRefusal, Question, encode_entries};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
@@ -200,7 +201,11 @@ impl Hooks {
         let own = self.status_for(&asked.address);
         // The caller need not be a member, so the cluster's id is usually withheld. Only a founder
         // with the same list needs the id, and only until the cluster has a leader.
-        let cluster = if agrees && own.standing == FoundingState::Founds { own.cluster } else { 0 };
+        let cluster = match own.standing {
+            FoundingState::Founds if agrees => own.cluster,
+            FoundingState::Belongs if !asked.address.is_empty() => Fingerprint::of(own.cluster).0,
+            _ => 0,
+        };
         Ok(NodeStatus { cluster, ..own }.encode())
     }
 

@@ -13,6 +13,7 @@
 
 mod calls;
 mod checkpoints;
+mod descent;
 mod error;
 mod gate;
 pub(crate) mod hosted;
@@ -36,6 +37,7 @@ use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
 use crate::member::roles::Targets;
 use crate::member::{DiskWatch, Member, MemberOptions, MemberParts, RoleOptions};
+use crate::raft::clusters::Sought;
 use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
 use crate::raft::connection::{Identity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
@@ -69,14 +71,14 @@ use memory_limit::{OverlayLimits, default_memory_limit};
 use recovery::losses::LossWatch;
 use recovery::{ended, losses, relist, silence};
 use startup::checks::{
-    NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, check_not_running,
-    check_same_cluster, claim, covered_beyond_log, finish_install, identify, refuse_newer_formats,
+    NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, claim, covered_beyond_log,
+    finish_install, identify, refuse_newer_formats,
 };
 use startup::founding::Founding;
 use startup::identity::StoredIdentity;
 use startup::registration::Registration;
 use startup::unsure::Verification;
-use startup::{founding, log_repair, registration, unsure};
+use startup::{founding, log_repair, moves, registration, strangers, unsure};
 
 pub use error::NodeError;
 pub use quire_config::{Config, ConfigError};
@@ -236,6 +238,7 @@ impl Node {
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
             return Err(NodeError::Configuration(ended::why(goes_on)));
         }
+        known.iter().try_for_each(|known| moves::check_address(&disk, &config, known))?;
         if let Some(tls) = &tls {
             let is_member = known.as_ref().is_some_and(|it| it.cluster.is_some() && !it.founding);
             tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;
@@ -248,8 +251,11 @@ impl Node {
             names.wait_for(&asked).await;
         }
         let mut stored = identify(&config, known, &dialer, &env).await?;
-        check_not_running(before, &stored, &dialer).await?;
-        check_same_cluster(&*disk, &config, &stored, &dialer).await?;
+        moves::check_not_running(before, &stored, &dialer).await?;
+        if let Some(names) = names.as_ref().filter(|_| has_directory) {
+            moves::check_no_twin(&*disk, &stored, &listener, names, tls.as_ref()).await?;
+        }
+        strangers::check(&disk, &config, &stored, &dialer).await?;
         let log = log_repair::open_log(
             &mut listener,
             tls.as_deref(),
@@ -291,7 +297,11 @@ impl Node {
             marks::store(&*disk, tls.as_deref()).map_err(failed(marks::FILE))?;
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
+        moves::settle(&*disk)?;
         let identity = Identity::new(stored.id, stored.cluster_id());
+        if !config.known_addresses().is_empty() {
+            identity.other_clusters().seek(Sought::NotFound);
+        }
         if let Some(names) = names.clone() {
             identity.set_names(names);
         }
@@ -309,7 +319,8 @@ impl Node {
         }
         let doubt = unsure::examine(&*disk, &config, &log, identity.promises());
         let doubt = doubt.map_err(failed("stamp"))?;
-        if doubt.is_none() && !unsure::renew_stamp(&*disk) && has_directory {
+        let is_original = doubt.is_none() && identity.promises().trust().is_settled();
+        if is_original && !unsure::renew_stamp(&*disk) && has_directory {
             tracing::warn!(
                 "the file system stores no birth times, so this node cannot notice an older copy \
                  of its data directory: consider `member.wait_for_voters`"
@@ -458,6 +469,8 @@ impl Node {
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
         let address = config.address.clone();
+        // A host has no list that could lead it to a later member of a recovered cluster.
+        let replaced = if is_hosted { Vec::new() } else { stored.replaced_clusters() };
         let registration = Registration {
             id: stored.id,
             known: [config.known_addresses(), stored.others].concat(),
@@ -480,6 +493,7 @@ impl Node {
             let of = member.clone();
             let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };
             tasks.push(tokio::spawn(watch.keep()));
+            tasks.push(tokio::spawn(descent::keep(member.clone(), replaced)));
             tasks.push(tokio::spawn(access.keep(disk.clone())));
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));

@@ -50,7 +50,7 @@ pub use codec::{command, frames, membership, messages};
 pub(crate) use snapshot::{holds, view};
 pub use transport::connection;
 pub use transport::names;
-pub(crate) use transport::{calls, network, peers, terms};
+pub(crate) use transport::{calls, clusters, network, peers, terms};
 pub(crate) use types::Command;
 pub use types::Outcome;
 #[cfg(test)]

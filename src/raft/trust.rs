@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::{BufMut as _, Bytes};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::codec::fields::{ReadFields as _, put_log_id_option};
 use super::codec::membership::Members;
@@ -107,9 +108,24 @@ pub(crate) struct Trust {
     is_limited: AtomicBool,
     /// The certainty, and what the node waits for.
     state: Mutex<(Certainty, Option<String>)>,
+    /// True from a start on a copy until the node is *settled*: see `crate::node::descent`.
+    is_unsettled: watch::Sender<bool>,
 }
 
 impl Trust {
+    pub(crate) fn set_settled(&self, is_settled: bool) {
+        self.is_unsettled.send_replace(!is_settled);
+    }
+
+    pub(crate) fn is_settled(&self) -> bool {
+        !*self.is_unsettled.borrow()
+    }
+
+    pub(crate) async fn wait_until_settled(&self) {
+        // This cannot fail, because we hold the sender.
+        let _ = self.is_unsettled.subscribe().wait_for(|is_unsettled| !is_unsettled).await;
+    }
+
     pub(crate) fn set(&self, certainty: Certainty, waits_for: Option<String>) {
         let mut state = self.state.lock();
         *state = (certainty, waits_for);

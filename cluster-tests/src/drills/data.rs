@@ -32,6 +32,10 @@ pub async fn copied() -> Result<()> {
     copy_running(&mut drill.cluster, 3, copy)?;
     drill.start_writers();
     drill.cluster.restart_as(copy, 3)?;
+    drill.exits(copy, 2, "Do not start a copy").await?;
+    let original = drill.cluster.address(3).to_owned();
+    drill.cluster.flag(copy, &["--moved-from", &original]);
+    drill.cluster.restart_as(copy, 3)?;
     drill.exits(copy, 2, "and this is a copy of its data directory").await?;
     // The other members must not keep the copy's address for node 3, or the next leader could not
     // reach it. Node 1 or 2 is killed, so that writes need node 3.
@@ -85,6 +89,8 @@ pub async fn swapped() -> Result<()> {
     // Now each node starts with the id that is stored in its new directory. To the cluster, this
     // looks as if two members had swapped addresses.
     for (place, owner) in [(2, 3), (3, 2)] {
+        let old = drill.cluster.address(owner).to_owned();
+        drill.cluster.flag(place, &["--moved-from", &old]);
         drill.cluster.restart_as(place, owner)?;
         drill.logs(place, "this node has a new address").await?;
     }

@@ -12,6 +12,9 @@ storage:
   size: 10Gi
   className: ""
 
+# The namespace that the volumes come from, if the cluster has moved for good. Never for a copy.
+movedFromNamespace: ""
+
 # A Secret of your own, whose key `secret` has the file of `quire cert secret`. Empty: the chart
 # makes one. Set it if `helm template` renders the chart, as in Argo CD.
 existingSecret: ""

@@ -102,6 +102,9 @@ pub struct NodeArgs {
     /// Address for clients, if it differs from the one for members
     #[arg(long, value_name = "ADDRESS")]
     pub advertise: Option<String>,
+    /// Former address of a member that has moved for good; never use it for a copy
+    #[arg(long, value_name = "ADDRESS")]
+    pub moved_from: Option<String>,
     /// Addresses of all founding nodes, the same list on each; without --address, the node picks
     /// its own address from the list
     #[arg(long, value_name = "ADDRESSES", value_delimiter = ',')]
@@ -196,6 +199,7 @@ impl NodeArgs {
             ("--address", "address", text(&self.address)),
             ("--listen", "listen", text(&self.listen)),
             ("--advertise", "advertise", text(&self.advertise)),
+            ("--moved-from", "moved_from", text(&self.moved_from)),
             ("--cluster", "cluster", list(&self.cluster)),
             ("--join", "join", list(&self.join)),
             ("--bootstrap", "bootstrap", switch(self.bootstrap)),
@@ -242,7 +246,7 @@ impl ServerArgs {
                 return vec![address];
             }
             if let Some(dir) = credentials::found_dir() {
-                let address = local::last_address(dir);
+                let address = local::last_address(&local::data_dir(dir));
                 name_choice(address.as_deref().unwrap_or("?"), dir.display());
             }
             return vec![credentials::THIS_NODE.into()];

@@ -79,10 +79,19 @@ pub fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> 
 }
 
 fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
-    tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
+    // Tokio panics if it gets no worker, as at a container's limit of processes.
+    let mut builder = match can_start_threads(2) {
+        true => tokio::runtime::Builder::new_multi_thread(),
+        false => tokio::runtime::Builder::new_current_thread(),
+    };
+    let built = builder.enable_all().build();
+    built.map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())
+}
+
+/// True if `count` more threads can run at the same time.
+fn can_start_threads(count: u8) -> bool {
+    let start = || std::thread::Builder::new().spawn(move || can_start_threads(count - 1));
+    count == 0 || start().is_ok_and(|thread| thread.join().unwrap_or(false))
 }
 
 /// The error of a step that Ctrl-C or SIGTERM has ended, with the word for that signal.

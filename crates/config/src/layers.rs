@@ -12,7 +12,7 @@ use strsim::levenshtein;
 use toml::{Table, Value};
 
 use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG, duration};
-use crate::variables::key_of;
+use crate::variables::{DATA_DIR, IN_CONTAINER, VOLUME, key_of};
 
 /// Value for one configuration key. Callers make it from a flag, and it then overrides the
 /// environment and the file.
@@ -60,7 +60,14 @@ impl Config {
         environment: impl IntoIterator<Item = (String, String)>,
         flags: &[Override],
     ) -> Result<Config, ConfigError> {
+        let mut environment = Vec::from_iter(environment);
         let mut values = Vec::new();
+        // The user has not set the image's variable, so it is only a default.
+        let is_set = |name, value| environment.iter().any(|it| (&*it.0, &*it.1) == (name, value));
+        if is_set(IN_CONTAINER, "true") && is_set(DATA_DIR, VOLUME) {
+            environment.retain(|(name, _)| name != DATA_DIR);
+            values.push(Override::new(DATA_DIR, "data_dir", VOLUME));
+        }
         if let Some(path) = file {
             values.extend(from_file(path)?);
         }
@@ -358,6 +365,19 @@ mod tests {
         assert_eq!(config.id, Some(1));
         assert_eq!(config.join, ["127.0.0.1:8", "127.0.0.1:9"]);
         assert_eq!(config.log.format, super::super::LogFormat::Json);
+    }
+
+    #[test]
+    fn the_file_wins_over_the_directory_of_the_image_only() {
+        let (_dir, path) = file("data_dir = \"/db\"\n");
+        let chosen = |file, in_container, dir| {
+            let given = env(&[("QUIRE_IN_CONTAINER", in_container), ("QUIRE_DATA_DIR", dir)]);
+            Config::load(file, given, &[]).unwrap().data_dir.display().to_string()
+        };
+        assert_eq!(chosen(None, "true", "/data"), "/data");
+        assert_eq!(chosen(Some(&*path), "true", "/data"), "/db");
+        assert_eq!(chosen(Some(&*path), "true", "/data/quire"), "/data/quire");
+        assert_eq!(chosen(Some(&*path), "false", "/data"), "/data");
     }
 
     #[test]

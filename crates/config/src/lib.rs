@@ -52,6 +52,10 @@ pub struct Config {
     /// Address that clients get instead of `address`. Empty text means none. Default none.
     #[serde(with = "text::optional")]
     pub advertise: Option<String>,
+    /// Former `address` of a member that has moved. Counts only while the data directory has stored
+    /// that address. Empty text means none. Default none.
+    #[serde(with = "text::optional")]
+    pub moved_from: Option<String>,
     /// Addresses of all nodes that found a new cluster together. Each of them needs the same list.
     /// The first node in the list founds the cluster when all nodes answer. Later the list only
     /// helps to find members. Default none.
@@ -394,6 +398,7 @@ impl Default for Config {
             address: "127.0.0.1:9001".to_owned(),
             listen: None,
             advertise: None,
+            moved_from: None,
             cluster: Vec::new(),
             join: Vec::new(),
             bootstrap: false,

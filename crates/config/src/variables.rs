@@ -15,6 +15,12 @@ const PREFIX: &str = "QUIRE_";
 /// The image sets this variable. See [`Config::in_container`](crate::Config::in_container).
 pub const IN_CONTAINER: &str = "QUIRE_IN_CONTAINER";
 
+/// The image sets this variable to [`VOLUME`].
+pub const DATA_DIR: &str = "QUIRE_DATA_DIR";
+
+/// Default data directory in the image.
+pub const VOLUME: &str = "/data";
+
 /// Variables that the command line reads itself.
 const OF_COMMANDS: [&str; 8] = [
     "QUIRE_CONFIG",

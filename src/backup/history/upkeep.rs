@@ -21,7 +21,7 @@ use super::storage::Storage;
 use super::tenure::Tenure;
 use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, Edit, Settings};
-use crate::member::{ArchiveState, Member};
+use crate::member::{ArchiveState, Member, copies};
 use quire_backup::Place;
 use quire_backup::history::{Condition, Directory, Facts, Run};
 use quire_backup::history::{
@@ -213,7 +213,9 @@ impl Upkeep {
         if renewed_at.is_none_or(|at| at.elapsed() >= every) {
             let destination = self.storage.place().await?;
             renew_mark(destination).await?;
-            remove_empty_directories(destination, &self.cluster()?).await?;
+            if copies::may_delete(&self.member).await {
+                remove_empty_directories(destination, &self.cluster()?).await?;
+            }
             *renewed_at = Some(Instant::now());
         }
         Ok(())
@@ -276,12 +278,14 @@ impl Upkeep {
         self.wait_until(|state| state.checks_done >= request).await;
     }
 
-    /// Removes the expired files. Returns those that are left.
+    /// Removes the expired files, unless this cluster may be a copy. Returns those that are left.
     pub(super) async fn expire(&self) -> Result<Directory> {
         let directory = self.checked_directory().await?;
-        let now_ms = self.now_ms();
-        let keep_ms = self.longest_keep_ms().await?;
-        let left = Directory::expire(directory, now_ms, keep_ms).await?;
+        let left = if copies::may_delete(&self.member).await {
+            Directory::expire(directory, self.now_ms(), self.longest_keep_ms().await?).await?
+        } else {
+            Directory::list(directory).await?
+        };
         self.note_gaps(left.gaps());
         Ok(left)
     }

@@ -65,6 +65,7 @@ impl Membership {
             may_lead: self.leader.may_lead(),
             // A successor with a shut gate must not hand leadership back to a leaving member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
+            is_copy: !self.shared.network.promises().trust().is_settled(),
             failure_domain: self.shared.options.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
             release: Release::OWN,

@@ -2,6 +2,7 @@
 
 pub(crate) mod archives;
 pub(crate) mod builds;
+pub(crate) mod copies;
 pub(crate) mod database_settings;
 pub(crate) mod events;
 pub(crate) mod gate_commits;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::member::{Failure, Member};
+use crate::raft::clusters::Fingerprint;
 use crate::sqlite::Value;
 use quire_backup::history::{Leader, Predecessor};
 use quire_backup::owner::cluster_name;
@@ -28,6 +29,9 @@ const LEADERS_MAX: u64 = 1000;
 const PREDECESSORS: &str = "CREATE TABLE IF NOT EXISTS predecessors(successor TEXT, cluster TEXT, \
     commits INTEGER, latest_ms INTEGER, since_ms INTEGER, is_partial INTEGER, \
     PRIMARY KEY(successor, cluster))";
+
+/// Unlike `clusters`, this is written without an archive too.
+const REPLACED: &str = "CREATE TABLE IF NOT EXISTS replaced_clusters(cluster TEXT UNIQUE)";
 
 /// Predecessors that count. They must fit into the header of a backup.
 pub(crate) const PREDECESSORS_MAX: usize = 16;
@@ -66,6 +70,41 @@ pub(crate) async fn note_cluster(
 ) -> Result<(), Failure> {
     let row = vec![cluster.into(), Value::Integer(now_ms.cast_signed())];
     write(member, CLUSTERS, "INSERT OR IGNORE INTO clusters VALUES(?, ?)", row).await
+}
+
+/// On the leader: notes that this cluster was recovered from `cluster`.
+pub(crate) async fn note_replaced(member: &Arc<Member>, cluster: u64) -> Result<(), Failure> {
+    if ancestors(member).await?.contains(&Fingerprint::of(cluster)) {
+        return Ok(());
+    }
+    let row = vec![cluster_name(cluster).unwrap_or_default().into()];
+    write(member, REPLACED, "INSERT OR IGNORE INTO replaced_clusters VALUES(?)", row).await
+}
+
+/// Lets this member tell each caller from an ancestor that this cluster comes from the caller's.
+pub(crate) async fn learn_ancestors(member: &Member) -> Result<(), Failure> {
+    let ancestors = ancestors(member).await?;
+    member.network().identity().other_clusters().set_ancestors(ancestors);
+    Ok(())
+}
+
+/// Returns the clusters that this one was recovered or restored from. Reads this member's copy.
+async fn ancestors(member: &Member) -> Result<Vec<Fingerprint>, Failure> {
+    let mut all = Vec::new();
+    for table in ["replaced_clusters", "clusters", "predecessors"] {
+        all.extend(fingerprints_in(read(member, format!("SELECT cluster FROM {table}")).await?));
+    }
+    let own = Fingerprint::of(member.network().cluster());
+    all.retain(|cluster| *cluster != own);
+    Ok(all)
+}
+
+fn fingerprints_in(rows: Vec<Vec<Value>>) -> Vec<Fingerprint> {
+    let fingerprint = |value: &Value| match value {
+        Value::Text(name) => Fingerprint::parse(name.as_str()?),
+        _ => None,
+    };
+    rows.iter().flatten().filter_map(fingerprint).collect()
 }
 
 /// Returns the last clusters that this one was restored from.
@@ -114,7 +153,8 @@ pub(crate) async fn note_predecessor(
         Value::Integer(millis(member.env().clock.unix()).cast_signed()),
         Value::Integer(i64::from(*is_partial)),
     ];
-    write(member, PREDECESSORS, put, row).await
+    write(member, PREDECESSORS, put, row).await?;
+    learn_ancestors(member).await
 }
 
 /// Returns the last leaders that have archived for `cluster`, with their terms, the oldest first.
@@ -162,6 +202,14 @@ pub(crate) async fn has_revoked(member: &Member) -> Result<bool, Failure> {
 mod tests {
     use super::super::tests::{open_sample, rows};
     use super::*;
+
+    #[test]
+    fn the_stored_replaced_cluster_is_read() {
+        let connection = open_sample("descent-1.sql");
+        connection.execute_batch(REPLACED).unwrap();
+        let stored = rows(&connection, "SELECT cluster FROM replaced_clusters");
+        assert_eq!(fingerprints_in(stored), [Fingerprint(0x3af0_bf3e_3249_e19a)]);
+    }
 
     #[test]
     fn the_stored_predecessor_is_not_that_of_a_recovered_cluster() {

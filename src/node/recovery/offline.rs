@@ -25,7 +25,7 @@ use quire_store::pages::{Catalog, Change, DeltaHeader};
 use super::ended::old_member;
 use super::{losses, silence};
 use crate::node::startup::identity::StoredIdentity;
-use crate::node::startup::stamp;
+use crate::node::startup::{moves, stamp};
 use crate::node::{NodeError, check_log_reaches, finish_install};
 
 /// Name prefix of the directories that keep the files from before a recovery.
@@ -144,6 +144,7 @@ impl Offline {
         // The operator has chosen this directory, even if it is a copy or has lost writes.
         losses::unmark(&*disk).map_err(failed)?;
         stamp::renew(&*disk).map_err(failed)?;
+        moves::allow_next(&*disk).map_err(failed)?;
         Ok(kept)
     }
 

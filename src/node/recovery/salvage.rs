@@ -6,8 +6,12 @@
 //! *Invariant*: a page is returned only if it matches its hash.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::raft::machine::replay;
+use crate::sqlite::{AllRows, Cancel, Connection, ConnectionOptions, Surplus, TempSpace, View};
+use quire_base::{DatabaseName, limits};
+use quire_disk::Disk;
 use quire_store::log::ReadOnlyLog;
 use quire_store::pages::{Catalog, PageNo, PagesError, Snapshot};
 
@@ -52,6 +56,35 @@ pub(crate) fn open(path: &Path) -> Result<Vec<Salvaged>, NodeError> {
         Ok(Salvaged { name, pages: snapshot.point().page_count, page_size, lost, snapshot })
     });
     salvaged.collect()
+}
+
+/// True if one of `queries` finds a row in the node's own database, after all entries of the log.
+pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<bool, NodeError> {
+    let catalog = Catalog::open(disk.clone()).map_err(failed)?;
+    let look = ReadOnlyLog::at(&**disk, catalog.recorded().last).map_err(failed)?;
+    apply_log(&catalog, &look).map_err(failed)?;
+    let Some(store) = catalog.by_name(&DatabaseName::system()) else { return Ok(false) };
+    store.finish_catching_up();
+
+    let options = ConnectionOptions {
+        view: View::Applied,
+        shared: false,
+        transaction_bytes_max: 0,
+        cache_kib: limits::CACHE_KIB,
+        space: TempSpace::new(disk.clone(), 0),
+        time_limit: None,
+        requests: Arc::default(),
+    };
+    let connection = Connection::open(store, &options).map_err(failed)?;
+    let mut rows = AllRows::default();
+    for sql in queries {
+        match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows) {
+            Err(error) if !error.is_no_table() => return Err(failed(error)),
+            _ if !rows.0.is_empty() => return Ok(true),
+            _ => {}
+        }
+    }
+    Ok(false)
 }
 
 fn apply_log(catalog: &Catalog, look: &ReadOnlyLog) -> std::io::Result<()> {

@@ -8,15 +8,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::Instant;
 
-use crate::raft::connection::{ConnectError, Identity, connect};
-use crate::raft::frames::Channel;
+use crate::raft::connection::Identity;
 use crate::raft::machine::purge as purge_log;
 use crate::raft::names::{LOOKUP_MAX, Names};
 use crate::server::Listener;
-use quire_base::address::{for_members, has_host_name, is_local};
+use quire_base::address::{has_host_name, is_local};
 use quire_base::{Env, limits, threads};
 use quire_client::Dial;
 use quire_config::local::last_address;
@@ -24,8 +22,8 @@ use quire_disk::{Disk, RealDisk};
 use quire_store::log::{Log, LogId};
 use quire_store::pages::Catalog;
 
-use super::founding;
 use super::identity::StoredIdentity;
+use super::{founding, search};
 use crate::node::error::{NodeError, failed};
 use crate::node::recovery::ended;
 use crate::node::security::widened_address;
@@ -212,7 +210,9 @@ pub(crate) async fn identify(
         if !has_purpose(config) {
             return wrong(NO_PURPOSE.to_owned());
         }
-        let cluster = founding::known_as(config, dialer, env).await;
+        let found = search::find(config, dialer, limits::JOIN_CHECK_MAX).await;
+        let cluster =
+            found.map_err(NodeError::Configuration)?.filter(|_| !config.cluster.is_empty());
         if config.bootstrap && cluster.is_some() {
             return wrong(
                 "bootstrap: nodes of `cluster` belong to a cluster already, and this one would \
@@ -220,7 +220,7 @@ pub(crate) async fn identify(
                     .to_owned(),
             );
         }
-        let listed = cluster.unwrap_or_else(|| founding::number_of(config));
+        let listed = cluster.map_or_else(|| founding::number_of(config), |found| found.id);
         // A new id is random, so it is very unlikely that another node has it. The id is below
         // 2^53, so an `f64` holds it exactly.
         let new = || (env.random.next_u64() >> 11).max(1 << 32);
@@ -254,14 +254,6 @@ pub(crate) async fn identify(
                 now = config.address,
                 "this node has a new address"
             );
-            if is_local(&config.address) && !is_local(&known.address) {
-                tracing::warn!(
-                    "members on other machines cannot reach {}: if the configuration was lost, \
-                     set address to {} again",
-                    config.address,
-                    known.address
-                );
-            }
             Ok(StoredIdentity { address: config.address.clone(), ..known })
         }
     }
@@ -274,46 +266,6 @@ pub(crate) fn finish_install(log: &Log, catalog: &Catalog) -> Result<(), NodeErr
     catalog.forget_install().map_err(failed("incoming"))
 }
 
-/// Fails if an address in `join` or `cluster` belongs to another cluster. Waits only a moment for
-/// answers, because members may be starting too.
-pub(crate) async fn check_same_cluster(
-    disk: &dyn Disk,
-    config: &Config,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
-    let mut known = config.known_addresses();
-    // A recovered node must start although old members run, because it tells them to stop.
-    let old = || stored.old_members.iter().filter_map(|member| Some(member.split_once(' ')?.1));
-    known.retain(|address| old().all(|old| for_members(old) != address));
-    if stored.cluster_id() == 0 || known.is_empty() {
-        return Ok(());
-    }
-    let identity = Identity::new(stored.id, stored.cluster_id());
-    let asked: FuturesUnordered<_> = known
-        .iter()
-        .map(|address| connect(dialer, &identity, 0, address, Channel::Requests))
-        .collect();
-    let wrong = asked.filter_map(|answer| async move {
-        match answer {
-            Err(ConnectError::WrongCluster { address }) => Some(address),
-            _ => None,
-        }
-    });
-    let mut wrong = std::pin::pin!(wrong);
-    match tokio::time::timeout(limits::JOIN_CHECK_MAX, wrong.next()).await {
-        Ok(Some(address)) => {
-            check_not_ended(disk, stored, &identity)?;
-            Err(NodeError::Configuration(format!(
-                "the data directory belongs to another cluster than {address}. If its cluster was \
-                 recovered without this node, start with an empty directory. Otherwise correct \
-                 --dir, --join or --cluster"
-            )))
-        }
-        Ok(None) | Err(_) => Ok(()),
-    }
-}
-
 /// Fails if a recovered node has told `identity` that its cluster has ended, and stores that.
 pub(crate) fn check_not_ended(
     disk: &dyn Disk,
@@ -324,27 +276,6 @@ pub(crate) fn check_not_ended(
     let ended = StoredIdentity { recovered_at: Some(address.to_owned()), ..stored.clone() };
     ended.store(disk).map_err(failed("node.toml"))?;
     Err(NodeError::Configuration(ended::why(address)))
-}
-
-/// Fails if a node with this id still runs at the old address `before`. In that case this data
-/// directory is a copy.
-pub(crate) async fn check_not_running(
-    before: Option<String>,
-    stored: &StoredIdentity,
-    dialer: &Arc<dyn Dial>,
-) -> Result<(), NodeError> {
-    let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
-    // Connect under another id, because a node refuses a peer that has the node's own id.
-    let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
-    let asked = connect(dialer, &asker, stored.id, &before, Channel::Requests);
-    match tokio::time::timeout(founding::ANSWER_MAX, asked).await {
-        Ok(Ok(_)) => Err(NodeError::Configuration(format!(
-            "node {} still runs at {before}, and this is a copy of its data directory: stop that \
-             node first, or, for a new member, choose an empty directory and another --id",
-            stored.id
-        ))),
-        _ => Ok(()),
-    }
 }
 
 /// Checks that the log fits the checkpoint record. The log must not end before the last entry that

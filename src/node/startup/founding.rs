@@ -2,7 +2,7 @@
 //! `cluster = ["a:9001", "b:9001", "c:9001"]`. A node is *empty* until it has a cluster id. An
 //! empty node asks all other nodes of the list for their status, until it belongs to a cluster:
 //!
-//! - An asked node belongs to a cluster: the asking node joins that cluster.
+//! - An asked node belongs to a cluster: the asking node joins it ([`super::search`]).
 //! - An asked node does not answer, or has another list: the asking node waits.
 //! - All nodes answer, and all are empty: the first node of the list founds the cluster. All nodes
 //!   are voters from the first write on.
@@ -28,20 +28,19 @@ use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 
 use crate::member::Member;
-use crate::raft::calls::{CallClient, CallError};
+use crate::raft::calls::CallError;
 use crate::raft::connection::{ConnectError, Identity};
-use crate::raft::messages::{PeerRequest, Question};
+use crate::raft::messages::Question;
 use crate::raft::names::Names;
 use crate::raft::peers::PeerHooks as _;
+use quire_base::NodeId;
 use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
-use quire_base::{Env, NodeId, limits};
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
 use crate::node::NodeError;
 use crate::node::calls::Hooks;
 use crate::node::error::failed;
-use quire_client::Dial;
 use quire_config::Config;
 
 /// Time limit of a question to another founder.
@@ -62,7 +61,8 @@ pub(crate) enum FoundingState {
 pub(crate) struct NodeStatus {
     pub standing: FoundingState,
     /// Id of the sender's cluster, or 0 if the sender has none. An answer has the id only if the
-    /// sender is in the state `Founds` and has the same `list` as the asking node.
+    /// sender is in the state `Founds` and has the same `list` as the asking node. In the state
+    /// `Belongs`, an answer has the id's fingerprint instead.
     pub cluster: u64,
     /// In an answer: the asking node's id in the answering node's membership, found by address. 0
     /// if no member has that address.
@@ -214,37 +214,6 @@ fn obstacle(error: &CallError) -> Option<String> {
     let is_absent = matches!(&**error, ConnectError::Unreachable { error, .. }
         if matches!(error.kind(), ErrorKind::ConnectionRefused | ErrorKind::TimedOut));
     (!is_absent).then(|| error.to_string())
-}
-
-/// Asks the other nodes for this node's id. `None` if no answering node has a cluster. `Some(None)`
-/// if their cluster does not list this node.
-pub(crate) async fn known_as(
-    config: &Config,
-    dialer: &Arc<dyn Dial>,
-    env: &Env,
-) -> Option<Option<NodeId>> {
-    let own = NodeStatus {
-        standing: FoundingState::Empty,
-        cluster: 0,
-        id: 0,
-        address: config.address.clone(),
-        list: config.cluster.clone(),
-    };
-    // No member has this id.
-    let asker = Identity::new(env.random.next_u64() | 1 << 63, 0);
-    let ask = |address: &String| {
-        let client = CallClient::new(dialer.clone(), asker.clone(), 0, address.clone());
-        let request = PeerRequest::of(Question::Found, own.encode());
-        async move {
-            let answer = client.ask(request, limits::JOIN_CHECK_MAX).await.ok()?;
-            let reply = NodeStatus::decode(&answer).ok()?;
-            (reply.standing == FoundingState::Belongs).then_some(reply.id)
-        }
-    };
-    let others = config.cluster.iter().filter(|address| **address != config.address);
-    let answers: Vec<NodeId> = join_all(others.map(ask)).await.into_iter().flatten().collect();
-    let listed = answers.iter().copied().find(|id| *id != 0);
-    answers.first().map(|_| listed)
 }
 
 pub(crate) const SECOND_CLUSTER: &str = "bootstrap: a running cluster has called this address, and \

@@ -18,10 +18,12 @@ use tokio::sync::watch;
 
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
+use crate::raft::clusters::Sought;
 use crate::raft::messages::Question;
 use quire_base::{NodeId, limits};
 
-use super::founding::Founding;
+use super::founding::{ANSWER_MAX, Founding};
+use super::search;
 use crate::node::calls::{self, Hooks, Joined};
 use crate::node::{NodeError, failed};
 
@@ -150,13 +152,17 @@ impl Registration {
                 false => self.list_self().await,
             };
         }
-        if self.member.leadership().leader.is_none() {
+        if !self.search().await? && self.member.leadership().leader.is_none() {
             self.founding.attempt().await?;
         }
         let mut what = "no leader has added this node to the cluster yet".to_owned();
         let mut ask = self.addresses();
         let mut redirects = ask.len();
         while let Some(next) = ask.pop() {
+            if !self.may_ask(&next).await {
+                what = format!("no member of the cluster answers at {next}");
+                continue;
+            }
             let past = self.past().await;
             let body = calls::encode_join(self.id, past, &self.address);
             let network = self.member.network();
@@ -181,6 +187,33 @@ impl Registration {
             };
         }
         Err(what)
+    }
+
+    /// True if this node is empty, and has a list through which to find its cluster.
+    fn is_seeking(&self) -> bool {
+        self.member.network().cluster() == 0 && !self.member.config().known_addresses().is_empty()
+    }
+
+    /// Returns true if this node is seeking, and has found its cluster now.
+    async fn search(&self) -> Result<bool, String> {
+        if !self.is_seeking() {
+            return Ok(false);
+        }
+        let network = self.member.network();
+        let found = search::find(self.member.config(), network.dialer(), ANSWER_MAX).await;
+        let cluster = found.clone().ok().flatten().map(|found| found.cluster);
+        network.identity().other_clusters().seek(cluster.map_or(Sought::NotFound, Sought::Found));
+        found.map(|found| found.is_some())
+    }
+
+    /// An empty node names no cluster in its request, so the leader of any cluster would act on it.
+    async fn may_ask(&self, address: &str) -> bool {
+        if !self.is_seeking() {
+            return true;
+        }
+        let network = self.member.network();
+        let there = search::ask(self.member.config(), network.dialer(), address, ANSWER_MAX).await;
+        there.is_some_and(|it| network.identity().other_clusters().is_sought(it.cluster))
     }
 
     /// Handles the leader's answer. `past` is what this node said in its question.

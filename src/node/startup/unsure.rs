@@ -5,7 +5,7 @@
 //! leader then removes its vote. Without either, the node waits and says for whom.
 //!
 //! *Invariant*: the stamp is renewed only after the log has durably reached the floor, or after the
-//! vote of this node was removed.
+//! vote of this node was removed. A copy must also be settled ([`crate::node::descent`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -58,7 +58,9 @@ pub(crate) fn examine(
     log: &Log,
     promises: &Promises,
 ) -> io::Result<Option<&'static str>> {
-    let cause = match stamp::is_copy(disk)? {
+    let is_copy = stamp::is_copy(disk)?;
+    promises.trust().set_settled(!is_copy || stamp::is_recovered(disk) || log.state().is_empty());
+    let cause = match is_copy {
         true if stamp::is_recovered(disk) => Some(RECOVERED),
         true if config.member.trust_copy => {
             tracing::warn!(
@@ -111,6 +113,9 @@ impl Verification {
                 self.reach(floor, cause).await;
             }
             self.member.core().set_unsure(false);
+        }
+        if self.cause.is_some() || self.member.config().member.trust_copy {
+            self.promises().trust().wait_until_settled().await;
             stamped = None;
         }
         loop {

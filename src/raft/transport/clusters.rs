@@ -1,5 +1,6 @@
 //! Contacts with other clusters: the cluster that a recovery has replaced by this one, the cluster
-//! that has replaced this one, and a cluster that takes this node for its member.
+//! that has replaced this one, a cluster that takes this node for its member, and the cluster that
+//! an empty node seeks.
 //!
 //! *Invariant*: only a node that was recovered from a cluster says that this cluster has ended. A
 //! plain `wrong cluster` proves nothing, because any node can run at a member's address.
@@ -14,14 +15,57 @@ use tokio::time::Instant;
 
 use super::listening::Listening;
 use crate::raft::codec::frames::{Cause, Hello, Rejection, Standing};
+use quire_backup::owner::cluster_name;
 use quire_base::NodeId;
 use quire_base::phrases::CLUSTER_ENDED;
 
 /// Time after its last call for which another cluster counts as running.
 const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
+/// Refusal by an *heir*: a cluster that was recovered or restored from the caller's. The caller's
+/// cluster need not have ended, because a restore may be a rehearsal.
+const HEIR: &str = "wrong cluster: this one was recovered or restored from yours";
+
+/// Tells clusters apart without giving their ids away. Members before 0.18 tell none, which is 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Fingerprint(pub u64);
+
+impl Fingerprint {
+    pub(crate) fn of(cluster: u64) -> Fingerprint {
+        cluster_name(cluster).and_then(|name| Fingerprint::parse(&name)).unwrap_or(Fingerprint(0))
+    }
+
+    /// Reads the name that backups and `_quire` have for a cluster.
+    pub(crate) fn parse(name: &str) -> Option<Fingerprint> {
+        u64::from_str_radix(name, 16).ok().map(Fingerprint)
+    }
+
+    pub(crate) fn is_told(self) -> bool {
+        self.0 != 0
+    }
+
+    /// False if the two certainly belong to different clusters.
+    pub(crate) fn fits(self, other: Fingerprint) -> bool {
+        self == other || !self.is_told() || !other.is_told()
+    }
+}
+
+/// The cluster that may make an empty node its member.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) enum Sought {
+    /// The node has no list, and waits to be added.
+    #[default]
+    Any,
+    NotFound,
+    Found(Fingerprint),
+}
+
 #[derive(Default)]
 pub(crate) struct OtherClusters {
+    sought: Mutex<Sought>,
+    /// Clusters that this one was recovered or restored from.
+    ancestors: Mutex<Vec<Fingerprint>>,
+    has_met_heir: AtomicBool,
     /// Ids of the clusters from which this node was recovered, and this node's address.
     replaced: OnceLock<(Vec<u64>, String)>,
     /// Address of the cluster that has replaced this node's cluster.
@@ -38,7 +82,24 @@ impl OtherClusters {
         self.replaced.get_or_init(|| (clusters, address.to_owned()));
     }
 
-    /// Notes the hello of a node of another cluster. Fails if that cluster has ended.
+    pub(crate) fn set_ancestors(&self, clusters: Vec<Fingerprint>) {
+        *self.ancestors.lock() = clusters;
+    }
+
+    pub(crate) fn seek(&self, sought: Sought) {
+        *self.sought.lock() = sought;
+    }
+
+    /// True if this node, while it is empty, may join the cluster with this fingerprint.
+    pub(crate) fn is_sought(&self, cluster: Fingerprint) -> bool {
+        match *self.sought.lock() {
+            Sought::Any => true,
+            Sought::NotFound => false,
+            Sought::Found(found) => found.fits(cluster),
+        }
+    }
+
+    /// Notes the hello of a node of another cluster. Fails if this cluster comes from that one.
     pub(super) fn note_call(&self, own: NodeId, hello: &Hello) -> Result<(), Rejection> {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)
@@ -50,7 +111,15 @@ impl OtherClusters {
         if hello.to == own && hello.standing != Standing::Unknown {
             *self.listed_at.lock() = Some((Instant::now(), hello.cluster));
         }
+        if self.ancestors.lock().contains(&Fingerprint::of(hello.cluster)) {
+            return Err(Rejection { cause: Cause::WrongCluster, reason: HEIR.to_owned() });
+        }
         Ok(())
+    }
+
+    /// True if a cluster that comes from this node's cluster has refused this node.
+    pub(crate) fn has_met_heir(&self) -> bool {
+        self.has_met_heir.load(Ordering::Acquire)
     }
 
     /// True if a node of another cluster has called since the start.
@@ -78,6 +147,7 @@ impl OtherClusters {
 
     /// Notes the reason with which a node of another cluster has refused this node.
     pub(super) fn note_refusal(&self, reason: &str) {
+        self.has_met_heir.fetch_or(reason == HEIR, Ordering::AcqRel);
         if let Some(address) = reason.strip_prefix(CLUSTER_ENDED) {
             self.successor.get_or_init(|| address.escape_debug().to_string());
             self.has_ended.notify_one();

@@ -22,7 +22,7 @@ use rustix::net::sockopt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
-use super::clusters::OtherClusters;
+use super::clusters::{Fingerprint, OtherClusters};
 pub(crate) use super::dialing::CONNECT_MAX;
 use super::dialing::{AbandonedDials, first_to_end};
 use super::names::{NameFailure, Names};
@@ -575,8 +575,9 @@ impl Dial for MemberDial {
 /// Earlier builds recognise this refusal by its text, so the text must not change.
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
-/// Returns a temporary refusal. This node sends the refusal in two cases:
+/// Returns a temporary refusal. This node sends the refusal in three cases:
 ///
+/// - This node has no cluster yet, and has not found the peer's cluster through its list.
 /// - This node has no cluster yet, and the connecting peer does not list it as a member.
 /// - This node is creating a cluster and has not begun its log.
 pub fn not_listed_yet() -> Rejection {
@@ -607,6 +608,11 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     // The cluster is checked before the node ids, because other clusters may use the same ids.
     if hello.cluster != 0 && local != 0 && hello.cluster != local {
         return Err(Rejection { cause: Cause::WrongCluster, reason: WRONG_CLUSTER.to_owned() });
+    }
+    // The caller may remember a dead member at this address. Founders name no receiver.
+    let is_sought = || identity.other_clusters.is_sought(Fingerprint::of(hello.cluster));
+    if local == 0 && hello.cluster != 0 && hello.to != 0 && !is_sought() {
+        return Err(not_listed_yet());
     }
     let Some(channel) = hello.channel() else {
         return Err(format!("unknown channel {}", hello.channel).into());

@@ -262,6 +262,10 @@ impl Network {
         self.shared.identity.promises()
     }
 
+    pub(crate) fn dialer(&self) -> &Arc<dyn Dial> {
+        &self.shared.dialer
+    }
+
     pub(crate) fn identity(&self) -> &Identity {
         &self.shared.identity
     }

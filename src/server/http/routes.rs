@@ -82,6 +82,7 @@ fn of_cluster() -> Rows {
         ("/cluster", vec![get(state::cluster)]),
         ("/cluster/name", vec![get(naming::describe), put(naming::set)]),
         ("/cluster/predecessors", vec![put(naming::add_predecessors)]),
+        ("/cluster/copy", vec![delete(admin::confirm_copy)]),
         ("/cluster/loss", vec![delete(admin::clear_losses)]),
         ("/db", vec![get(lists::databases)]),
         (

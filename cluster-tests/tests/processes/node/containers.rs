@@ -54,6 +54,16 @@ fn a_misspelt_setting_is_refused() -> Result<()> {
     Ok(())
 }
 
+/// The container has reached its limit of processes. The node serves, so its health check must pass.
+#[tokio::test]
+async fn the_health_check_needs_no_thread() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut health = quire()?;
+    health.arg("health").env("QUIRE_DATA_DIR", cluster.dir(1));
+    // No thread gets a stack of this size.
+    printed(&health.env("RUST_MIN_STACK", (1u64 << 60).to_string()).output()?).map(drop)
+}
+
 /// A node with the database `shop`, under a read-only root.
 struct ReadOnly(Cluster);
 

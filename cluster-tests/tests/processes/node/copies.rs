@@ -2,21 +2,21 @@
 //! lost without a word, and a harmless copy must start.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::{Cluster, Options, copy_dir, leader_known_to, program, wait_for};
 use quire_client::{Client, Options as ClientOptions};
 
-const ROWS: i64 = 20;
+pub(super) const ROWS: i64 = 20;
 
 fn client(cluster: &Cluster) -> Result<Client> {
     let options = ClientOptions { call_timeout: cluster_tests::PATIENCE, ..Default::default() };
     Ok(Client::new(cluster.addresses(), options)?)
 }
 
-async fn insert(cluster: &Cluster, rows: i64) -> Result<()> {
+pub(super) async fn insert(cluster: &Cluster, rows: i64) -> Result<()> {
     let shop = client(cluster)?.database("shop");
     shop.execute("CREATE TABLE IF NOT EXISTS t(n)", ()).await?;
     for _ in 0..rows {
@@ -25,13 +25,13 @@ async fn insert(cluster: &Cluster, rows: i64) -> Result<()> {
     Ok(())
 }
 
-async fn count(cluster: &Cluster) -> Result<i64> {
+pub(super) async fn count(cluster: &Cluster) -> Result<i64> {
     let shop = client(cluster)?.database("shop");
     let counts: Vec<i64> = shop.query_as("SELECT count(*) FROM t", ()).await?;
     counts.first().copied().context("no count")
 }
 
-fn text(output: &Output) -> String {
+pub(super) fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
@@ -47,7 +47,7 @@ async fn health_says(cluster: &Cluster, id: usize, sentence: &str) -> Result<()>
     said.await.context(last)
 }
 
-async fn exits(cluster: &mut Cluster, id: usize, sentence: &str) -> Result<Option<i32>> {
+pub(super) async fn exits(cluster: &mut Cluster, id: usize, sentence: &str) -> Result<Option<i32>> {
     let code = cluster.wait_for_end(id).await?;
     let log = cluster.log(id);
     let last = log.lines().rfind(|line| line.starts_with("quire: ")).unwrap_or_default();
@@ -55,20 +55,27 @@ async fn exits(cluster: &mut Cluster, id: usize, sentence: &str) -> Result<Optio
     Ok(code)
 }
 
-fn recover(cluster: &Cluster, id: usize) -> Result<()> {
+/// Runs a node that must end by itself.
+pub(super) async fn serve(dir: &Path, flags: &[&str]) -> Result<Output> {
+    let mut node = tokio::process::Command::new(program()?);
+    let ended = node.args(["serve", "--dir"]).arg(dir).args(flags).kill_on_drop(true).output();
+    Ok(tokio::time::timeout(cluster_tests::PATIENCE, ended).await??)
+}
+
+pub(super) fn recover(cluster: &Cluster, id: usize) -> Result<()> {
     let mut command = Command::new(program()?);
     let done = command.args(["cluster", "recover", "--yes"]).arg(cluster.dir(id)).output()?;
     ensure!(done.status.success(), "{done:?}");
     Ok(())
 }
 
-fn copy(cluster: &Cluster, id: usize) -> Result<PathBuf> {
+pub(super) fn copy(cluster: &Cluster, id: usize) -> Result<PathBuf> {
     let copy = cluster.dir(id).with_extension("copy");
     copy_dir(cluster.dir(id), &copy).map(|()| copy)
 }
 
 /// Replaces the directory of a stopped node by a copy with the same content.
-fn replace_by_copy(cluster: &Cluster, id: usize) -> Result<()> {
+pub(super) fn replace_by_copy(cluster: &Cluster, id: usize) -> Result<()> {
     let copy = copy(cluster, id)?;
     fs::remove_dir_all(cluster.dir(id))?;
     Ok(fs::rename(copy, cluster.dir(id))?)
@@ -314,14 +321,12 @@ async fn old_members_ask_the_recovered_node_before_they_vote() -> Result<()> {
     cluster.restart(3)?;
     health_says(&cluster, 3, "ok").await?;
     // At new addresses the old members get no call of the recovered node.
-    let start = |id| {
-        let mut old = tokio::process::Command::new(program()?);
-        old.args(["serve", "--address", &cluster_tests::free_address()?, "--dir"]);
-        let ended = old.arg(cluster.dir(id)).kill_on_drop(true).output();
-        anyhow::Ok(tokio::time::timeout(cluster_tests::PATIENCE, ended))
+    let start = async |id| {
+        let new = cluster_tests::free_address()?;
+        serve(cluster.dir(id), &["--address", &new, "--moved-from", cluster.address(id)]).await
     };
-    let (first, second) = tokio::join!(start(1)?, start(2)?);
-    for output in [first??, second??] {
+    let (first, second) = tokio::join!(start(1), start(2));
+    for output in [first?, second?] {
         let log = text(&output);
         ensure!(log.contains("was recovered without this node"), "{log}");
         ensure!(!log.contains("this node leads"), "{log}");
@@ -337,7 +342,7 @@ async fn a_copy_sends_no_client_to_its_original() -> Result<()> {
     for _ in 0..3 {
         cluster.stop(1)?;
         replace_by_copy(&cluster, 1)?;
-        cluster.readdress(1)?;
+        cluster.misplace(1)?;
         cluster.restart(1)?;
 
         let address = cluster.address(1);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::commands::printed;
+use cluster_tests::commands::{printed, refused_to_begin};
 use cluster_tests::{program, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
@@ -187,6 +187,8 @@ fn fill(root: &Path) -> Result<()> {
              done
              install -d -m 1777 '{shown}/tmp'; install -d -m 0700 '{shown}/data'"
         ))?;
+        let zones = DOCKERFILE.lines().find(|line| line.contains("zoneinfo")).context("zones")?;
+        run(&zones.trim_matches([' ', '&', '\\']).replace(" /image", &format!(" '{shown}'")))?;
         chown(root.join("data"), Some(10001), Some(10001))?;
     }
     run(&format!("cd '{shown}'; mkdir -p dev etc proc; touch dev/null dev/random dev/urandom"))
@@ -253,4 +255,52 @@ async fn a_published_port_reaches_only_a_secured_node() -> Result<()> {
 
     node.quire("access off")?;
     wait_for("the refusal", async || Ok(get("https").err())).await.map(drop)
+}
+
+/// Makes a container for a lone node, with a directory mounted at `/db`.
+fn alone(dir: &Path, bridge: &Namespace) -> Result<Container> {
+    run(&format!("ip -n {} link add name br0 up type bridge", bridge.0))?;
+    let mut node = Container::new(dir, &["alone"], 0, bridge)?;
+    node.settings = vec!["QUIRE_CLUSTER=alone:9001".into(), "QUIRE_SECRET_FILE=/tmp/secret".into()];
+    node.quire("cert secret /tmp/secret")?;
+    std::fs::create_dir(node.root.join("db"))?;
+    chown(node.root.join("db"), Some(10001), Some(10001))?;
+    Ok(node)
+}
+
+#[tokio::test]
+#[ignore = "long, needs root and iproute2"]
+async fn sql_knows_the_time_zone_of_the_container() -> Result<()> {
+    let (dir, bridge) = (tempfile::tempdir()?, Namespace::new("zones")?);
+    let mut node = alone(dir.path(), &bridge)?;
+    node.settings.push("TZ=Europe/Berlin".to_owned());
+    node.start()?;
+    node.wait_until_healthy().await?;
+    assert_eq!(node.sql("SELECT time('2026-07-01 12:00', 'localtime') t")?, "t\r\n14:00:00\r\n");
+    Ok(())
+}
+
+/// A configuration file names a mounted directory. The node has run in the volume so far, as under
+/// 0.17. It must not begin anew, and after a move of the files the health check must find it.
+#[tokio::test]
+#[ignore = "long, needs root and iproute2"]
+async fn the_data_is_where_the_user_said() -> Result<()> {
+    let (dir, bridge) = (tempfile::tempdir()?, Namespace::new("data")?);
+    let mut node = alone(dir.path(), &bridge)?;
+    node.start()?;
+    node.wait_until_healthy().await?;
+    node.sql("CREATE TABLE t(n); INSERT INTO t VALUES(1)")?;
+    node.stop().await?;
+
+    std::fs::write(node.root.join("etc/node.toml"), "data_dir = \"/db\"\n")?;
+    node.settings.push("QUIRE_CONFIG=/etc/node.toml".to_owned());
+    let refused = node.command(&["quire", "serve"]).output()?;
+    refused_to_begin(&refused, &["/db is new", "/data holds a node"])?;
+
+    run(&format!("cd '{}'; mv data/* db", node.root.display()))?;
+    node.start()?;
+    node.wait_until_healthy().await?;
+    assert_eq!(node.sql("SELECT n FROM t")?, "n\r\n1\r\n");
+    assert_eq!(cluster_tests::file_names(&node.root.join("data"))?, ["control.sock"]);
+    Ok(())
 }

@@ -50,7 +50,12 @@ impl Chart {
     }
 
     fn render(&self) -> Result<Rendered> {
-        let yaml = printed(&self.helm("template quire ./chart --set image=quire:1")?.output()?)?;
+        self.render_with("")
+    }
+
+    fn render_with(&self, flags: &str) -> Result<Rendered> {
+        let words = format!("template quire ./chart --set image=quire:1 {flags}");
+        let yaml = printed(&self.helm(&words)?.output()?)?;
         Ok(Rendered(serde_saphyr::from_multiple(&yaml)?))
     }
 }
@@ -199,4 +204,27 @@ async fn a_failed_update_is_rolled_back() -> Result<()> {
         application.write(&pods, column).await?;
     }
     Ok(())
+}
+
+/// The volumes and the secret are copied into another namespace. Pods there must not start, unless
+/// the chart says that the cluster has moved.
+#[tokio::test]
+#[ignore = "long, needs helm"]
+async fn all_pods_move_to_another_namespace() -> Result<()> {
+    let chart = Chart::with(&[FIRST])?;
+    let mut pods = Pods::new(chart.render()?)?;
+    pods.start_missing().await?;
+    let mut application = Application::new(&pods)?;
+    application.write(&pods, "door").await?;
+
+    pods.copy_to("shop")?;
+    pods.set_template(&chart.render_with("--namespace shop")?)?;
+    pods.start(0)?;
+    wait_for("the refusal", async || Ok(pods.log(0).contains("--moved-from").then_some(())))
+        .await?;
+    pods.kill(0);
+
+    pods.set_template(&chart.render_with("--namespace shop --set movedFromNamespace=default")?)?;
+    pods.start_missing().await?;
+    application.write(&pods, "door").await
 }

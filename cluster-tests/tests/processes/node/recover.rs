@@ -17,7 +17,7 @@ fn recover(arguments: &[&str], dirs: &[&Path]) -> Result<Output> {
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-fn tree(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
+pub(super) fn tree(dir: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     let mut files = BTreeMap::new();
     let mut dirs = vec![dir.to_owned()];
     while let Some(dir) = dirs.pop() {

@@ -21,6 +21,9 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
   {{- $names = append $names (printf "%s.%s" $name .) }}
 {{- end }}
 QUIRE_ADDRESS: $(POD_NAME).{{ $name }}-members.{{ $domain }}:9001
+{{- with .Values.movedFromNamespace }}
+QUIRE_MOVED_FROM: $(POD_NAME).{{ $name }}-members.{{ . }}.svc.{{ $.Values.clusterDomain }}:9001
+{{- end }}
 QUIRE_CLUSTER: {{ join "," $members }}
 # The pod's name may not resolve yet, and `kubectl port-forward` connects to loopback.
 QUIRE_LISTEN: 0.0.0.0:9001

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::access::{Accounts, Expected, Need, PEERS_UNCHECKED, TokenScope, UserChange};
 use crate::backup::schedule;
-use crate::member::{Failure, losses};
+use crate::member::{Failure, copies, losses};
 use crate::server::admin::{Operation, databases};
 use crate::server::http::options::check_no_body;
 use crate::server::http::problem::{Answer, Problem, json};
@@ -198,6 +198,12 @@ pub(super) async fn rename_certificate(
     let Named { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await
+}
+
+pub(super) async fn confirm_copy(call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    let confirm = || async { Ok(json!({ "confirmed": copies::confirm(call.member()).await? })) };
+    act(&call, "confirm that this copy has replaced its original".to_owned(), confirm).await
 }
 
 pub(super) async fn clear_losses(call: HttpRequest) -> Answer {

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use cluster_tests::commands::{printed, quire};
-use cluster_tests::{free_address, wait_for};
+use cluster_tests::{copy_dir, free_address, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -53,6 +53,8 @@ impl Pod {
 pub struct Pods {
     pods: Vec<Pod>,
     installed: Rendered,
+    /// Names and addresses that the pods have had in another namespace.
+    former: Vec<(String, String)>,
 }
 
 impl Pods {
@@ -76,7 +78,29 @@ impl Pods {
                 root: tempfile::tempdir()?,
             });
         }
-        Ok(Pods { pods, installed })
+        Ok(Pods { pods, installed, former: Vec::new() })
+    }
+
+    /// Ends the pods, and copies their volumes into `namespace`.
+    pub fn copy_to(&mut self, namespace: &str) -> Result<()> {
+        for pod in &mut self.pods {
+            pod.process = None;
+            self.former.push((pod.host.clone(), pod.address.clone()));
+            pod.host = pod.host.replace(".default.", &format!(".{namespace}."));
+            pod.address = free_address()?;
+
+            let root = tempfile::tempdir()?;
+            copy_dir(&pod.path("/data"), &root.path().join("data"))?;
+            pod.root = root;
+        }
+        Ok(())
+    }
+
+    /// Gives all pods the template of `rendered`, from their next start.
+    pub fn set_template(&mut self, rendered: &Rendered) -> Result<()> {
+        let template = &rendered.object("StatefulSet", "quire")?["spec"]["template"];
+        self.pods.iter_mut().for_each(|pod| pod.template = template.clone());
+        Ok(())
     }
 
     pub fn addresses(&self) -> impl Iterator<Item = &str> {
@@ -89,6 +113,9 @@ impl Pods {
         let mut value = value.replace(&format!("0.0.0.0:{port}"), &pod.address);
         for other in &self.pods {
             value = value.replace(&format!("{}:{port}", other.host), &other.address);
+        }
+        for (host, address) in &self.former {
+            value = value.replace(&format!("{host}:{port}"), address);
         }
         assert!(!value.contains(&format!(":{port}")), "{value} names no pod");
 

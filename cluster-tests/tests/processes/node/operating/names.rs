@@ -127,3 +127,21 @@ async fn a_name_that_may_resolve_later_is_no_wrong_configuration() -> Result<()>
     node.child = serve_on_machine(&node.dir, ONLY_HOSTS, "", words)?;
     node.exits(1, "name server").await
 }
+
+/// A copy starts beside its original. Their host name has two addresses, so it can bind the other.
+#[tokio::test]
+#[ignore = "long, needs unshare, nsenter and ip"]
+async fn a_copy_finds_its_original_under_their_common_name() -> Result<()> {
+    let words = "--cluster db1:9001 --address db1:9001";
+    let mut original = Process::on_machine(ONLY_HOSTS, "127.0.1.1 db1\n127.0.1.2 db1", words)?;
+    original.logs("this node leads").await?;
+
+    let dir = tempfile::tempdir()?;
+    cluster_tests::copy_dir(&original.dir.path().join("data"), &dir.path().join("data"))?;
+    let mut beside = Command::new("nsenter");
+    beside.args(["--user", "--preserve-credentials", "--mount", "--net"]);
+    beside.arg(format!("--target={}", original.child.id()));
+    beside.arg(format!("--wd={}", dir.path().display())).arg(program()?);
+    let child = serve(beside, &dir, &format!("--insecure {words}"))?;
+    Process { child, dir }.exits(2, "node 1 still runs at 127.0.1.").await
+}

@@ -1,0 +1,86 @@
+//! Record that all voters have started from copies of their directories. The original cluster may
+//! still run elsewhere, with the same id and the same destinations. Nothing tells its files there
+//! from those of this cluster, so this cluster deletes none.
+//!
+//! *Invariant*: only an operator removes the record.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::sqlite::Value;
+use quire_base::ReadLevel;
+
+use super::{read, write};
+use crate::member::{Failure, Member};
+
+const CREATE: &str = "CREATE TABLE IF NOT EXISTS copied(noticed INTEGER)";
+const FIND: &str = "SELECT 1 FROM copied";
+
+/// One of these finds a row if the cluster writes to a destination, or will for a new database.
+pub(crate) const DESTINATIONS: [&str; 3] = [
+    "SELECT 1 FROM archives LIMIT 1",
+    "SELECT 1 FROM archive_rules WHERE destination IS NOT NULL LIMIT 1",
+    "SELECT 1 FROM backup_schedules LIMIT 1",
+];
+
+/// Time for which a confirmation waits until a new leader has made its record.
+const RECORD_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// On the leader.
+pub(crate) async fn record(member: &Arc<Member>) -> Result<(), Failure> {
+    let now = Value::Integer(member.env().clock.unix().as_secs().cast_signed());
+    write(member, CREATE, "REPLACE INTO copied(rowid, noticed) VALUES(1, ?)", vec![now]).await
+}
+
+/// On the leader: removes the record. Returns false if there was none.
+pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
+    member.confirm_by_quorum().await?;
+    let settled = member.network().promises().trust().wait_until_settled();
+    tokio::time::timeout(RECORD_WAIT_MAX, settled).await.map_err(|_| {
+        Failure::Refused("the leader cannot write yet: see `quire health`".to_owned())
+    })?;
+    let was_recorded = is_recorded(member).await?;
+    if was_recorded {
+        write(member, CREATE, "DELETE FROM copied", Vec::new()).await?;
+    }
+    Ok(was_recorded)
+}
+
+/// True if this member may delete files at a destination. In doubt it may not, and a later round
+/// deletes them.
+pub(crate) async fn may_delete(member: &Member) -> bool {
+    // A copy is settled only after the record is committed, so the order of these checks matters.
+    member.network().promises().trust().is_settled()
+        && member.check_level(ReadLevel::Linearizable.into()).await.is_ok()
+        && matches!(is_recorded(member).await, Ok(false))
+}
+
+/// True if the record keeps an archive or a schedule from deleting. Reads this member's copy.
+pub(crate) async fn holds_files(member: &Member) -> Result<bool, Failure> {
+    if !is_recorded(member).await? {
+        return Ok(false);
+    }
+    for sql in DESTINATIONS {
+        if !read(member, sql.to_owned()).await?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn is_recorded(member: &Member) -> Result<bool, Failure> {
+    Ok(!read(member, FIND.to_owned()).await?.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::tests::{open_sample, rows};
+    use super::*;
+
+    #[test]
+    fn the_stored_record_is_read() {
+        let connection = open_sample("descent-1.sql");
+        connection.execute_batch(CREATE).unwrap();
+        assert_eq!(rows(&connection, FIND), [[Value::Integer(1)]]);
+    }
+}

@@ -1,0 +1,85 @@
+//! Follows where this cluster comes from, as its own database records it: from copies of all
+//! voters ([`crate::member::copies`]), or from clusters that it was recovered or restored from.
+//!
+//! *Invariant*: a member that has started from a copy is *settled* only after a voter has vouched
+//! for it, or after the record is committed. Only a settled voter vouches. An original is settled.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::sync::watch;
+
+use crate::member::{Concern, Failure, Leadership, Member, copies, naming};
+use quire_base::DatabaseName;
+
+const LOOK: Duration = Duration::from_millis(500);
+
+const COPIED: &str = "all voters have started from copies of their directories, so nothing is \
+    deleted at the destinations of archives and schedules. If the original cluster is gone for \
+    good, run `quire cluster confirm-copy`. Otherwise turn off this copy's archives and schedules";
+
+/// `replaced` has the clusters that this node itself was recovered from.
+pub(super) async fn keep(member: Arc<Member>, replaced: Vec<u64>) {
+    tokio::join!(settle(&member), follow(&member, replaced));
+}
+
+async fn settle(member: &Arc<Member>) {
+    let trust = member.network().promises().trust();
+    let mut leadership = member.watch_leadership();
+    while !trust.is_settled() {
+        leadership.mark_unchanged();
+        // A node that has begun to lead during the questions may have asked too early.
+        let leads = member.leading_term().is_ok();
+        if is_vouched_for(member).await || leads && copies::record(member).await.is_ok() {
+            return trust.set_settled(true);
+        }
+        pause(&mut leadership).await;
+    }
+}
+
+async fn is_vouched_for(member: &Member) -> bool {
+    let members = member.leadership().members;
+    let voters = members.iter().filter(|it| it.votes() && it.id != member.id());
+    let answers = join_all(voters.map(|it| member.describe_at(it.id, &it.address))).await;
+    answers.into_iter().flatten().any(|it| !it.is_copy)
+}
+
+async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
+    let (mut seen, mut leadership) = (None, member.watch_leadership());
+    loop {
+        leadership.mark_unchanged();
+        // Members that join later must know these clusters too.
+        if let Some(&cluster) = replaced.last()
+            && member.leading_term().is_ok()
+            && naming::note_replaced(member, cluster).await.is_ok()
+        {
+            replaced.pop();
+        }
+        let store = member.catalog().by_name(&DatabaseName::system());
+        let version = store.map(|store| (store.id(), store.applied().version));
+        if version != seen && read(member).await.is_ok() {
+            seen = version;
+        }
+        pause(&mut leadership).await;
+    }
+}
+
+/// A new leader looks at once, so that its records come before any new member.
+async fn pause(leadership: &mut watch::Receiver<Leadership>) {
+    tokio::select! {
+        biased;
+        Ok(()) = leadership.changed() => {}
+        () = tokio::time::sleep(LOOK) => {}
+    }
+}
+
+async fn read(member: &Member) -> Result<(), Failure> {
+    naming::learn_ancestors(member).await?;
+    let holds_files = copies::holds_files(member).await?;
+    if holds_files && !member.concerns().has(Concern::Copied) {
+        tracing::warn!("{COPIED}");
+    }
+    member.concerns().report(Concern::Copied, holds_files.then(|| COPIED.to_owned()));
+    Ok(())
+}

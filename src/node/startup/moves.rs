@@ -1,0 +1,158 @@
+//! Keeps a copy of a data directory from acting as its original. A copy has the original's id, its
+//! members and its destinations. At another address it would take that member's place, and delete
+//! the cluster's backups. Only the operator can tell such a copy from a member that has moved.
+//!
+//! *Invariant*: [`check_address`] sends nothing, and changes no data.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt as _};
+use tokio::time::timeout;
+
+use crate::raft::connection::{Identity, NodeDial, connect};
+use crate::raft::frames::Channel;
+use crate::raft::names::Names;
+use crate::server::Listener;
+use crate::tls::Tls;
+use quire_base::limits;
+use quire_client::{Dial, Stream};
+use quire_config::Config;
+use quire_disk::Disk;
+
+use super::founding::ANSWER_MAX;
+use super::identity::StoredIdentity;
+use super::stamp;
+use crate::member::copies::DESTINATIONS;
+use crate::node::error::{NodeError, failed};
+use crate::node::offline::Offline;
+use crate::node::salvage;
+
+/// Empty file that marks a directory from its recovery until its next start.
+const RECOVERED: &str = "just-recovered";
+
+/// Lets the next start choose any address. The new cluster has no other member to mislead.
+pub(crate) fn allow_next(disk: &dyn Disk) -> io::Result<()> {
+    quire_disk::replace(disk, RECOVERED, &[])
+}
+
+/// Ties the directory to the address that `node.toml` has now.
+pub(crate) fn settle(disk: &dyn Disk) -> Result<(), NodeError> {
+    quire_disk::discard(disk, RECOVERED).map_err(failed(RECOVERED))
+}
+
+/// Fails if the directory belongs to a member at another address, unless that member has moved.
+pub(crate) fn check_address(
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    stored: &StoredIdentity,
+) -> Result<(), NodeError> {
+    let StoredIdentity { id, address: before, .. } = stored;
+    let may_start = *before == config.address
+        || config.moved_from.as_ref() == Some(before)
+        // A host decides itself what an address means.
+        || config.hosted.is_some()
+        || stored.cluster.is_none()
+        || disk.exists(RECOVERED).map_err(failed(RECOVERED))?
+        || touches_nothing(disk);
+    if may_start {
+        return Ok(());
+    }
+    Err(NodeError::Configuration(format!(
+        "the data directory belongs to node {id} at {before}, but this node has the address {}. If \
+         that is a mistake, start it with --address {before}. If the member has moved for good, add \
+         --moved-from {before}. Do not start a copy, which would act as the original: `quire \
+         salvage {}` writes its databases to files",
+        config.address,
+        config.data_dir.display()
+    )))
+}
+
+/// True if the directory certainly knows no other member, no archive and no schedule.
+fn touches_nothing(disk: &Arc<dyn Disk>) -> bool {
+    let is_alone = Offline::look_at(disk.clone()).is_ok_and(|it| it.members.addresses.len() <= 1);
+    is_alone && salvage::finds_in_system(disk, &DESTINATIONS).is_ok_and(|is_found| !is_found)
+}
+
+/// Fails if a node with this id still runs at the old address `before`. In that case this data
+/// directory is a copy.
+pub(crate) async fn check_not_running(
+    before: Option<String>,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    let Some(before) = before.filter(|before| *before != stored.address) else { return Ok(()) };
+    match timeout(ANSWER_MAX, runs_at(&before, stored, dialer)).await {
+        Ok(true) => Err(still_runs(stored, &before)),
+        _ => Ok(()),
+    }
+}
+
+/// Fails if this node's address leads to another process with its id. A host name may have several
+/// IP addresses, and a node that sets `listen` can start where its address does not lead.
+pub(crate) async fn check_no_twin(
+    disk: &dyn Disk,
+    stored: &StoredIdentity,
+    listener: &Listener,
+    names: &Names,
+    tls: Option<&Arc<Tls>>,
+) -> Result<(), NodeError> {
+    let bound = match listener {
+        Listener::Tcp(tcp) if stored.cluster.is_some() => tcp.local_addr(),
+        _ => return Ok(()),
+    };
+    let bound = bound.map_err(failed("the listener"))?;
+    let ask = async |at: SocketAddr| {
+        let plain: Arc<dyn Dial> = Arc::new(DialAt(at.to_string()));
+        let dialer = tls.map_or(plain.clone(), |tls| tls.dialer(plain));
+        runs_at(&stored.address, stored, &dialer).await.then_some(at)
+    };
+    let find = async {
+        let mut others = names.addresses(&stored.address).await.ok()?;
+        others.retain(|at| !is_bound(*at, bound));
+        let mut asked: FuturesUnordered<_> = others.into_iter().map(ask).collect();
+        loop {
+            if let Some(at) = asked.next().await? {
+                return Some(at);
+            }
+        }
+    };
+    // Behind a proxy the question reaches this node, which does not answer yet. So only a copy
+    // waits long.
+    let is_copy = stamp::is_copy(disk).map_err(failed("stamp"))?;
+    match timeout(if is_copy { ANSWER_MAX } else { limits::JOIN_CHECK_MAX }, find).await {
+        Ok(Some(at)) => Err(still_runs(stored, &at.to_string())),
+        _ => Ok(()),
+    }
+}
+
+/// True if a connection to `at` arrives at the listener that is bound to `bound`.
+fn is_bound(at: SocketAddr, bound: SocketAddr) -> bool {
+    let is_here = || bound.ip().is_unspecified() && TcpListener::bind((at.ip(), 0)).is_ok();
+    at.port() == bound.port() && (at.ip() == bound.ip() || is_here())
+}
+
+/// Connects to one IP address, whatever name it is given. TLS still checks that name.
+struct DialAt(String);
+
+impl Dial for DialAt {
+    fn dial<'a>(&'a self, _name: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        NodeDial.dial(&self.0)
+    }
+}
+
+async fn runs_at(address: &str, stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> bool {
+    // Connect under another id, because a node refuses a peer that has the node's own id.
+    let asker = Identity::new(stored.id ^ 1 << 63, stored.cluster_id());
+    connect(dialer, &asker, stored.id, address, Channel::Requests).await.is_ok()
+}
+
+fn still_runs(stored: &StoredIdentity, at: &str) -> NodeError {
+    NodeError::Configuration(format!(
+        "node {} still runs at {at}, and this is a copy of its data directory: stop that node \
+         first, or, for a new member, choose an empty directory and another --id",
+        stored.id
+    ))
+}

@@ -1,0 +1,104 @@
+//! At a member's start: looks for nodes of other clusters at the addresses of `cluster` and `join`.
+//!
+//! Any node can get the address of a member that is down, so a *stranger* proves nothing. It stops
+//! the start only if it has taken this cluster's place, or if the configuration is not this
+//! cluster's at all.
+
+use std::sync::Arc;
+
+use futures::stream::{FuturesUnordered, StreamExt as _};
+
+use crate::raft::connection::{ConnectError, Identity, connect};
+use crate::raft::frames::Channel;
+use quire_base::address::for_members;
+use quire_base::limits;
+use quire_client::Dial;
+use quire_config::Config;
+use quire_disk::Disk;
+
+use super::checks::check_not_ended;
+use super::identity::StoredIdentity;
+use crate::node::NodeError;
+use crate::node::offline::Offline;
+
+/// A node that has answered.
+struct Answer {
+    address: String,
+    is_stranger: bool,
+    /// The identity that has asked. It has noted what a stranger said about this cluster.
+    asker: Arc<Identity>,
+}
+
+pub(crate) async fn check(
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    let mut known = config.known_addresses();
+    // A recovered node must start although old members run, because it tells them to stop.
+    let old = || stored.old_members.iter().filter_map(|member| Some(member.split_once(' ')?.1));
+    known.retain(|address| old().all(|old| for_members(old) != address));
+    if stored.cluster_id() == 0 {
+        return Ok(());
+    }
+    let answers = ask(&known, stored, dialer).await;
+    let strangers: Vec<&Answer> = answers.iter().filter(|it| it.is_stranger).collect();
+    let Some(first) = strangers.first() else { return Ok(()) };
+
+    strangers.iter().try_for_each(|it| check_not_ended(&**disk, stored, &it.asker))?;
+    if let Some(heir) = strangers.iter().find(|it| it.asker.other_clusters().has_met_heir()) {
+        return Err(NodeError::Configuration(format!(
+            "the data directory belongs to another cluster than {}, which was recovered or restored \
+             from this one. If that cluster is the one to go on, move the directory away, and start \
+             with an empty one. Otherwise stop that node",
+            heir.address
+        )));
+    }
+    if strangers.len() == answers.len() && is_misplaced(disk, &known, stored, dialer).await {
+        return Err(NodeError::Configuration(format!(
+            "the data directory belongs to another cluster than {}, which is none of its members: \
+             correct --dir, --join or --cluster",
+            first.address
+        )));
+    }
+    for Answer { address, .. } in strangers {
+        tracing::warn!("{address} belongs to another cluster: this node goes on without it");
+    }
+    Ok(())
+}
+
+/// True if `known` has no member of the directory's cluster, and none of those answers.
+async fn is_misplaced(
+    disk: &Arc<dyn Disk>,
+    known: &[String],
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> bool {
+    // A damaged log is repaired later, from the members.
+    let Ok(Offline { listed, .. }) = Offline::look_at(disk.clone()) else { return false };
+    let others = listed.iter().filter(|member| member.id != stored.id);
+    let others: Vec<String> = others.map(|it| for_members(&it.address).to_owned()).collect();
+    !listed.is_empty()
+        && !others.iter().any(|address| known.contains(address))
+        && ask(&others, stored, dialer).await.iter().all(|it| it.is_stranger)
+}
+
+/// Waits only a moment for answers, because members may be starting too.
+async fn ask(addresses: &[String], stored: &StoredIdentity, dialer: &Arc<dyn Dial>) -> Vec<Answer> {
+    let ask = |address: &String| {
+        let (address, asker) = (address.clone(), Identity::new(stored.id, stored.cluster_id()));
+        async move {
+            let is_stranger = match connect(dialer, &asker, 0, &address, Channel::Requests).await {
+                Ok(_) => false,
+                Err(ConnectError::WrongCluster { .. }) => true,
+                Err(_) => return None,
+            };
+            Some(Answer { address, is_stranger, asker })
+        }
+    };
+    let asked: FuturesUnordered<_> = addresses.iter().map(ask).collect();
+    let answers: Vec<_> =
+        asked.take_until(tokio::time::sleep(limits::JOIN_CHECK_MAX)).collect().await;
+    answers.into_iter().flatten().collect()
+}
