@@ -317,6 +317,9 @@ impl Run {
         newest: &Header,
         earlier: Vec<Found>,
     ) -> Result<()> {
+        if !crate::member::copies::may_delete(member).await {
+            return Ok(());
+        }
         let mut retention = self.retention;
         if let Some(since) = self.window.and_then(|window| now(member).checked_sub(window)) {
             retention = retention.since(since, newest, &earlier);
