@@ -106,6 +106,8 @@ pub enum ClusterCommand {
     },
     /// Clear the report of lost writes, after you have saved them with `quire salvage`
     ClearLoss(RequestArgs),
+    /// Let a cluster that has started from copies delete old backups, once its original is gone
+    ConfirmCopy(RequestArgs),
     /// Make a new cluster from a remaining data directory when the quorum is lost for good
     Recover(RecoverArgs),
 }
@@ -192,6 +194,15 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
                 asked.api().call(Method::DELETE, "/cluster/loss", serde_json::Value::Null).await?;
             let was_none = ClearedLoss::deserialize(&answer)?.cleared.is_empty();
             let text = if was_none { "no loss was reported" } else { "the report is cleared" };
+            asked.show(&[answer], |_| text.to_owned())
+        }
+        ClusterCommand::ConfirmCopy(asked) => {
+            let answer =
+                asked.api().call(Method::DELETE, "/cluster/copy", serde_json::Value::Null).await?;
+            let text = match answer["confirmed"] == true {
+                true => "this cluster deletes old files at its destinations again",
+                false => "there was nothing to confirm",
+            };
             asked.show(&[answer], |_| text.to_owned())
         }
         ClusterCommand::RenameCertificate { named, name } => {
