@@ -130,6 +130,7 @@ async fn start_copy(original: &mut Cluster) -> Result<Cluster> {
     let _ = fs::remove_dir_all(copy.dir(1));
     copy_dir(original.dir(1), copy.dir(1))?;
     // A copy does not start while it can reach the original.
+    copy.flag(1, &["--moved-from", original.address(1)]);
     restart(&mut copy).await?;
     restart(original).await?;
     Ok(copy)

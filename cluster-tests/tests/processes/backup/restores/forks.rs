@@ -63,6 +63,7 @@ async fn change_snapshot(
     production.pause(1)?;
     let _ = fs::remove_dir_all(staging.dir(1));
     copy_dir(production.dir(1), staging.dir(1))?;
+    staging.flag(1, &["--moved-from", production.address(1)]);
     restart(&mut staging).await?;
     change(&staging).await?;
     settle(&staging).await?;
@@ -115,6 +116,7 @@ async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
     let staging = start_copy(&mut production).await?;
     let before = files(&place)?;
 
+    run(&staging, "cluster confirm-copy")?;
     run(&staging, &format!("archive on --all {place} --keep 1s --yes"))?;
     // Each look renews the backup, and then removes what has expired.
     wait_for("several looks", async || {
