@@ -159,8 +159,8 @@ impl Registration {
         let mut ask = self.addresses();
         let mut redirects = ask.len();
         while let Some(next) = ask.pop() {
-            if !self.may_ask(&next).await {
-                what = format!("no member of the cluster answers at {next}");
+            if let Err(why) = self.check_cluster_at(&next).await {
+                what = why;
                 continue;
             }
             let past = self.past().await;
@@ -207,13 +207,17 @@ impl Registration {
     }
 
     /// An empty node names no cluster in its request, so the leader of any cluster would act on it.
-    async fn may_ask(&self, address: &str) -> bool {
+    async fn check_cluster_at(&self, address: &str) -> Result<(), String> {
         if !self.is_seeking() {
-            return true;
+            return Ok(());
         }
         let network = self.member.network();
-        let there = search::ask(self.member.config(), network.dialer(), address, ANSWER_MAX).await;
-        there.is_some_and(|it| network.identity().other_clusters().is_sought(it.cluster))
+        let there =
+            search::ask(self.member.config(), network.dialer(), address, ANSWER_MAX).await?;
+        let is_sought = network.identity().other_clusters().is_sought(there.cluster);
+        is_sought
+            .then_some(())
+            .ok_or_else(|| format!("the cluster at {address} was not found through the list"))
     }
 
     /// Handles the leader's answer. `past` is what this node said in its question.

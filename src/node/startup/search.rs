@@ -38,16 +38,16 @@ pub(crate) async fn find(
 ) -> Result<Option<Found>, String> {
     let listed = config.known_addresses();
     let answers = join_all(listed.iter().map(|at| ask(config, dialer, at, limit))).await;
-    choose(listed.into_iter().zip(answers).filter_map(|(at, it)| Some((at, it?))).collect())
+    choose(listed.into_iter().zip(answers).filter_map(|(at, it)| Some((at, it.ok()?))).collect())
 }
 
-/// Returns the cluster of the node at `address`, if it answers and has one.
+/// Returns the cluster of the node at `address`. An error says why there is none.
 pub(crate) async fn ask(
     config: &Config,
     dialer: &Arc<dyn Dial>,
     address: &str,
     limit: Duration,
-) -> Option<Found> {
+) -> Result<Found, String> {
     let own = NodeStatus {
         standing: FoundingState::Empty,
         cluster: 0,
@@ -56,10 +56,14 @@ pub(crate) async fn ask(
         list: config.cluster.clone(),
     };
     let client = CallClient::new(dialer.clone(), Identity::new(ASKER, 0), 0, address.to_owned());
-    let answer = client.ask(PeerRequest::of(Question::Found, own.encode()), limit).await.ok()?;
-    let NodeStatus { standing, cluster, id, .. } = NodeStatus::decode(&answer).ok()?;
-    let found = Found { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) };
-    (standing == FoundingState::Belongs).then_some(found)
+    let answer = client.ask(PeerRequest::of(Question::Found, own.encode()), limit).await;
+    let answer = answer.map_err(|error| error.to_string())?;
+    match NodeStatus::decode(&answer).map_err(|error| error.to_string())? {
+        NodeStatus { standing: FoundingState::Belongs, cluster, id, .. } => {
+            Ok(Found { cluster: Fingerprint(cluster), id: (id != 0).then_some(id) })
+        }
+        _ => Err(format!("{address} belongs to no cluster yet")),
+    }
 }
 
 fn choose(mut answers: Vec<(String, Found)>) -> Result<Option<Found>, String> {

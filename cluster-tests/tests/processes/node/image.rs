@@ -258,10 +258,11 @@ async fn a_published_port_reaches_only_a_secured_node() -> Result<()> {
 }
 
 /// Makes a container for a lone node, with a directory mounted at `/db`.
-fn alone(dir: &Path, bridge: &Namespace) -> Result<Container> {
+fn alone(dir: &Path, host: &str, bridge: &Namespace) -> Result<Container> {
     run(&format!("ip -n {} link add name br0 up type bridge", bridge.0))?;
-    let mut node = Container::new(dir, &["alone"], 0, bridge)?;
-    node.settings = vec!["QUIRE_CLUSTER=alone:9001".into(), "QUIRE_SECRET_FILE=/tmp/secret".into()];
+    let mut node = Container::new(dir, &[host], 0, bridge)?;
+    node.settings =
+        vec![format!("QUIRE_CLUSTER={host}:9001"), "QUIRE_SECRET_FILE=/tmp/secret".into()];
     node.quire("cert secret /tmp/secret")?;
     std::fs::create_dir(node.root.join("db"))?;
     chown(node.root.join("db"), Some(10001), Some(10001))?;
@@ -272,7 +273,7 @@ fn alone(dir: &Path, bridge: &Namespace) -> Result<Container> {
 #[ignore = "long, needs root and iproute2"]
 async fn sql_knows_the_time_zone_of_the_container() -> Result<()> {
     let (dir, bridge) = (tempfile::tempdir()?, Namespace::new("zones")?);
-    let mut node = alone(dir.path(), &bridge)?;
+    let mut node = alone(dir.path(), "berlin", &bridge)?;
     node.settings.push("TZ=Europe/Berlin".to_owned());
     node.start()?;
     node.wait_until_healthy().await?;
@@ -286,7 +287,7 @@ async fn sql_knows_the_time_zone_of_the_container() -> Result<()> {
 #[ignore = "long, needs root and iproute2"]
 async fn the_data_is_where_the_user_said() -> Result<()> {
     let (dir, bridge) = (tempfile::tempdir()?, Namespace::new("data")?);
-    let mut node = alone(dir.path(), &bridge)?;
+    let mut node = alone(dir.path(), "mounted", &bridge)?;
     node.start()?;
     node.wait_until_healthy().await?;
     node.sql("CREATE TABLE t(n); INSERT INTO t VALUES(1)")?;

@@ -60,6 +60,7 @@ impl Empty {
 /// Production's leader dials a dead member without a vote. A founder of staging has its id and its
 /// address, and starts before the other founder.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn a_founder_joins_no_cluster_that_only_calls_it() -> Result<()> {
     let mut production = Cluster::start(2).await?;
     insert(&production, 1).await?;
@@ -69,11 +70,8 @@ async fn a_founder_joins_no_cluster_that_only_calls_it() -> Result<()> {
     let list = format!("--cluster {first},{second}");
     let early = Empty::start(second, &list)?;
     early.logs("no answer yet").await?;
-    wait_for("the leader's call", async || {
-        let listed = run(&production, &["cluster", "list"])?;
-        Ok(listed.contains("belongs to no cluster yet").then_some(()))
-    })
-    .await?;
+    let has_given_up = async || Ok(production.log(1).contains("does not answer").then_some(()));
+    wait_for("the leader's calls to fail", has_given_up).await?;
 
     let late = Empty::start(&first, &list)?;
     for node in [&early, &late] {
