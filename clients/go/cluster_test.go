@@ -140,7 +140,7 @@ func findLeaderExcept(t *testing.T, skipped *node) *node {
 			if n == skipped {
 				continue
 			}
-			if s, err := new(connector).probe(ctx, n.address, false); err == nil {
+			if s, err := new(connector).probe(ctx, n.address); err == nil {
 				s.Close()
 				return n
 			}

@@ -125,7 +125,8 @@ type connector struct {
 	tls        *tls.Config // nil for plain text.
 	token      string      // Empty without a token.
 	watchdog   watchdog
-	dialTime   atomic.Int64 // That of the last socket.
+	dialTime   atomic.Int64  // That of the last socket.
+	cluster    atomic.Uint64 // The clusterID that the last vote has chosen.
 
 	foreignKeys  string // Value for the PRAGMA, or empty.
 	times        timeForm

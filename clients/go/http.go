@@ -113,8 +113,13 @@ func (e *Events) repeat(ctx context.Context, c *httpCall) error {
 	}
 	tlsFailures := map[*member]bool{}
 	for pause := backoff(0); ; {
-		m := e.members.choose(ctx)
-		err := e.attempt(ctx, m, c)
+		m, err := e.members.choose(ctx)
+		if err != nil && c.inDoubt {
+			return newOutcomeError(ctx, ErrOutcomeUnknown, err)
+		} else if err != nil {
+			return explainError(ctx, err)
+		}
+		err = e.attempt(ctx, m, c)
 		var final finalError
 		var refusal *EventError
 		switch {
@@ -180,6 +185,9 @@ func (e *Events) newRequest(ctx context.Context, m *member, c *httpCall) (*http.
 	}
 	if c.follows {
 		request.Header.Set("Accept", eventStream)
+	}
+	if cluster := clusterID(e.members.cluster.Load()); cluster != 0 {
+		request.Header.Set(clusterHeader, cluster.String())
 	}
 	if token := e.connector.token; token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)

@@ -5,9 +5,11 @@ package quire
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +18,8 @@ import (
 const (
 	// A busy client checks at this interval that its member still leads.
 	leaderCheckInterval = 2 * time.Second
+	// A probe's answer has the node's cluster in this header. A node refuses a request with another.
+	clusterHeader = "Quire-Cluster"
 	// Unused connections to one member, and the time for which they stay. The node's limit is 120 s.
 	idleConnectionsMax, idleTimeMax = 128, time.Minute
 )
@@ -28,7 +32,8 @@ type member struct {
 }
 
 type members struct {
-	all []*member
+	all     []*member
+	cluster atomic.Uint64 // The clusterID that the last vote has chosen.
 
 	mutex     sync.Mutex
 	current   *member // nil at the start and after a failure.
@@ -51,8 +56,16 @@ func newMember(c *connector, address string) *member {
 		return s, nil
 	}
 	m.fresh = &http.Transport{DialContext: dial, DisableKeepAlives: true}
+	dialForToken := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if c.token != "" && c.tls == nil {
+			if err := m.checkTakesPlainText(ctx); err != nil {
+				return nil, err
+			}
+		}
+		return dial(ctx, network, address)
+	}
 	m.pooled = &http.Transport{
-		DialContext:         dial,
+		DialContext:         dialForToken,
 		DisableCompression:  true,
 		MaxIdleConnsPerHost: idleConnectionsMax,
 		IdleConnTimeout:     idleTimeMax,
@@ -60,19 +73,40 @@ func newMember(c *connector, address string) *member {
 	return m
 }
 
-// get returns the status of a probe, or 0 without an answer.
-func (m *member) get(ctx context.Context, through *http.Transport, path string) int {
+// checkTakesPlainText asks without the token, so that a node that refuses plain text never gets it.
+func (m *member) checkTakesPlainText(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	response, err := m.send(ctx, m.fresh, "/version")
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	// A node that does not know its name refuses with 421 before it looks for TLS.
+	if code := response.StatusCode; code == http.StatusForbidden || code == http.StatusMisdirectedRequest {
+		return readRefusal(response, response.Body)
+	}
+	return nil
+}
+
+func (m *member) send(ctx context.Context, through *http.Transport, path string) (*http.Response, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.base+path, nil)
 	if err != nil {
-		return 0
+		return nil, err
 	}
-	response, err := through.RoundTrip(request)
+	return through.RoundTrip(request)
+}
+
+// get returns the status of a probe, or 0 without an answer, and the cluster that the node tells.
+func (m *member) get(ctx context.Context, through *http.Transport, path string) (int, clusterID) {
+	response, err := m.send(ctx, through, path)
 	if err != nil {
-		return 0
+		return 0, 0
 	}
 	defer response.Body.Close()
 	io.CopyN(io.Discard, response.Body, 4096)
-	return response.StatusCode
+	cluster, _ := strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64)
+	return response.StatusCode, clusterID(cluster)
 }
 
 // first asks all members at the same time. It returns the first one that passes, or nil.
@@ -99,32 +133,41 @@ func (ms *members) first(ctx context.Context, passes func(*member) bool) *member
 	return nil
 }
 
-// findLeader also reports whether a member has not answered in time.
-func (ms *members) findLeader(ctx context.Context) (leader *member, silent bool) {
+func (ms *members) newVote() *vote { return newVote(len(ms.all), &ms.cluster) }
+
+// findLeader also reports whether a member has not answered in time. The vote may outlast it.
+func (ms *members) findLeader(ctx context.Context, v *vote) (leader *member, silent bool) {
 	ctx, cancel := context.WithTimeout(ctx, headStart)
 	defer cancel()
 	leader = ms.first(ctx, func(m *member) bool {
 		// On a slow network, a late answer still leaves a connection for the next search.
 		ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 		defer cancel()
-		return m.get(ctx, m.pooled, "/readyz?leader") == http.StatusOK
+		status, cluster := m.get(ctx, m.pooled, "/readyz?leader")
+		v.cast(m.address, cluster, status != 0)
+		return v.check(ctx, m.address, cluster) == nil && status == http.StatusOK
 	})
 	return leader, ctx.Err() != nil
 }
 
 // choose returns the leader. If no address leads, the members take turns.
-func (ms *members) choose(ctx context.Context) *member {
+func (ms *members) choose(ctx context.Context) (*member, error) {
 	if len(ms.all) == 1 {
-		return ms.all[0]
+		return ms.all[0], nil
 	}
 	if m := ms.takeCurrent(); m != nil {
-		return m
+		return m, nil
 	}
 	// A silent member may be a frozen leader. Then wait for the election.
-	began := time.Now()
-	m, silent := ms.findLeader(ctx)
+	began, v := time.Now(), ms.newVote()
+	m, silent := ms.findLeader(ctx, v)
 	for m == nil && silent && ctx.Err() == nil && time.Since(began) < probeTimeout {
-		m, silent = ms.findLeader(ctx)
+		m, silent = ms.findLeader(ctx, ms.newVote())
+	}
+	if m == nil {
+		if _, err := v.wait(ctx); errors.Is(err, errTie) {
+			return nil, err
+		}
 	}
 	ms.mutex.Lock()
 	defer ms.mutex.Unlock()
@@ -134,7 +177,7 @@ func (ms *members) choose(ctx context.Context) *member {
 		ms.current, ms.checkedAt = ms.all[ms.turn%len(ms.all)], time.Time{}
 		ms.turn++
 	}
-	return ms.current
+	return ms.current, nil
 }
 
 // takeCurrent returns the last choice, or nil. It renews an old choice in the background.
@@ -144,7 +187,7 @@ func (ms *members) takeCurrent() *member {
 	if ms.current != nil && time.Since(ms.checkedAt) >= leaderCheckInterval {
 		ms.checkedAt = time.Now()
 		go func() {
-			if leader, _ := ms.findLeader(context.Background()); leader != nil {
+			if leader, _ := ms.findLeader(context.Background(), ms.newVote()); leader != nil {
 				ms.mutex.Lock()
 				defer ms.mutex.Unlock()
 				ms.current = leader
@@ -168,7 +211,7 @@ func (ms *members) forget(m *member) {
 func (ms *members) isFrozen(silent *member) bool {
 	var isUnready atomic.Bool
 	serves := func(ctx context.Context) bool {
-		status := silent.get(ctx, silent.fresh, "/readyz")
+		status, _ := silent.get(ctx, silent.fresh, "/readyz")
 		isUnready.Store(status == http.StatusServiceUnavailable)
 		return status != 0 && !isUnready.Load()
 	}
@@ -177,8 +220,9 @@ func (ms *members) isFrozen(silent *member) bool {
 			if m == silent {
 				return false
 			}
-			status := m.get(ctx, m.fresh, "/readyz?leader")
-			return status == http.StatusOK || status != 0 && !isUnready.Load()
+			status, cluster := m.get(ctx, m.fresh, "/readyz?leader")
+			serves := status == http.StatusOK || status != 0 && !isUnready.Load()
+			return serves && clusterID(ms.cluster.Load()).admits(cluster)
 		})
 	}
 	return isOvertaken(headStartAfter(time.Duration(silent.dialTime.Load())), serves, anotherServes)

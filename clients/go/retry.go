@@ -94,7 +94,7 @@ func (c *conn) sendUntilAnswered(ctx context.Context, r request) ([]*frame, erro
 		case inDoubt && IsUnauthorized(err):
 			// The node checks access before it looks up the id.
 			return nil, newOutcomeError(ctx, ErrOutcomeUnknown, err)
-		case !inDoubt && errors.Is(err, errTooLarge):
+		case !inDoubt && (errors.Is(err, errTooLarge) || errors.Is(err, errTie)):
 			return nil, explainError(ctx, err)
 		case needsNewSocket(err), inDoubt && (!sent || mayPrecedeLookup(err)):
 			// The request has no final answer yet.
@@ -155,6 +155,9 @@ func (c *conn) ensureSocket(ctx context.Context, r request) (err error) {
 
 // openDatabase also restores the settings that the connection had on its previous socket.
 func (c *conn) openDatabase(s *socket) (err error) {
+	if err := s.showToken(c.connector); err != nil {
+		return err
+	}
 	if level := c.connector.readLevel; level != nil {
 		request := newFrame(requestReadLevel).putWord(*level).putWord(0).finish()
 		if _, err := s.call(request, answerEmpty); err != nil {

@@ -25,6 +25,7 @@ type socket struct {
 	reader     *bufio.Reader
 	address    string
 	node       uint64
+	cluster    clusterID
 	answeredAt time.Time
 	dialTime   time.Duration // For TCP and TLS. It shows how far the node is.
 }
@@ -167,49 +168,83 @@ func (c *connector) dial(ctx context.Context, address string) (*socket, error) {
 	return s, nil
 }
 
-// probe returns a socket if the node at the address leads. Otherwise it asks the leader that
-// the node names, if follow is set.
-func (c *connector) probe(parent context.Context, address string, follow bool) (*socket, error) {
-	ctx, cancel := context.WithTimeout(parent, probeTimeout)
+// greet connects to a node, and returns the id and the address of the leader that it names.
+func (c *connector) greet(ctx context.Context, address string) (*socket, uint64, string, error) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	s, err := c.dial(ctx, address)
 	if err != nil {
-		return nil, err
+		return nil, 0, "", err
 	}
 	leader, leaderAddress, err := s.askLeader(ctx, c)
-	if err == nil && leader == s.node {
-		return s, nil
+	if err != nil {
+		s.Close()
+		return nil, 0, "", err
 	}
-	s.Close()
+	return s, leader, leaderAddress, nil
+}
+
+// probe returns a socket if the node at the address leads the cluster of the last vote.
+func (c *connector) probe(ctx context.Context, address string) (*socket, error) {
+	s, leader, _, err := c.greet(ctx, address)
 	switch {
 	case err != nil:
 		return nil, err
-	case leaderAddress == "":
-		return nil, fmt.Errorf("%s knows no leader", address)
-	case follow:
-		return c.probe(parent, leaderAddress, false)
+	case !clusterID(c.cluster.Load()).admits(s.cluster):
+		err = fmt.Errorf("a node of another cluster answers at %s", address)
+	case leader != s.node:
+		err = fmt.Errorf("%s does not lead", address)
+	default:
+		return s, nil
 	}
-	return nil, fmt.Errorf("%s does not lead", address)
+	s.Close()
+	return nil, err
 }
 
-// askLeader begins the protocol and notes the node's id. It returns the leader's id and address.
+// probeGiven casts the vote of a given address. If its node is of the chosen cluster, it returns a
+// socket to the leader that this node is or names.
+func (c *connector) probeGiven(ctx context.Context, address string, v *vote) (*socket, error) {
+	s, leader, leaderAddress, err := c.greet(ctx, address)
+	if err != nil {
+		// The end of the search must not pass for the failure of a slow majority.
+		if ctx.Err() == nil {
+			v.cast(address, 0, false)
+		}
+		return nil, err
+	}
+	v.cast(address, s.cluster, true)
+	if err = v.check(ctx, address, s.cluster); err == nil && leader == s.node {
+		return s, nil
+	}
+	s.Close()
+	if err != nil {
+		return nil, err
+	} else if leaderAddress == "" {
+		return nil, fmt.Errorf("%s knows no leader", address)
+	}
+	if s, err = c.probe(ctx, leaderAddress); err != nil && !errors.Is(err, errTLS) && !c.isGiven(leaderAddress) {
+		err = fmt.Errorf("%s names the leader %s (%v): give an address for each member, or "+
+			"start the members with --advertise", address, leaderAddress, err)
+	}
+	return s, err
+}
+
+func (c *connector) isGiven(address string) bool {
+	for _, given := range c.addresses {
+		if given == address {
+			return true
+		}
+	}
+	return false
+}
+
+// askLeader begins the protocol and notes who the node is. It returns the leader's id and address.
+// The node may belong to another cluster, so it gets no token yet.
 func (s *socket) askLeader(ctx context.Context, c *connector) (uint64, string, error) {
 	defer s.watch(ctx, nil)()
 	hello := newFrame(requestHello).putWord(extensionVersion).putWord(c.helloFlags.Load()).finish()
-	requests := encoder{}.putWord(protocolVersion)
-	if c.token != "" {
-		requests = append(requests, newFrame(requestAuth).putText(c.token).finish()...)
-	}
-	requests = append(append(requests, hello...), leaderFrame...)
-	var answer *frame
-	var err error
-	if c.token == "" {
-		answer, err = s.call(requests, answerHello)
-	} else if _, err = s.call(requests, answerEmpty); err == nil {
-		answer, err = s.receive(answerHello)
-	} else if !isUnanswered(err) {
-		return 0, "", fmt.Errorf("%s knows no tokens: it runs an earlier version", s.address)
-	}
+	requests := append(append(encoder{}.putWord(protocolVersion), hello...), leaderFrame...)
+	answer, err := s.call(requests, answerHello)
 	if err != nil && isUnanswered(err) {
 		return 0, "", err
 	}
@@ -219,11 +254,31 @@ func (s *socket) askLeader(ctx context.Context, c *connector) (uint64, string, e
 	if s.node = answer.takeWord(); answer.err != nil {
 		return 0, "", answer.err
 	}
+	// Up to Quire 0.17 the answer ends here, which gives 0.
+	s.cluster = clusterID(answer.takeWord())
 	if answer, err = s.receive(answerNode); err != nil {
 		return 0, "", err
 	}
 	leader, address := answer.takeWord(), answer.takeText()
 	return leader, address, answer.err
+}
+
+// showToken sends the token, if there is one. A node that refuses plain text does not get it.
+func (s *socket) showToken(c *connector) error {
+	if c.token == "" {
+		return nil
+	}
+	if c.tls == nil {
+		_, err := s.call(newFrame(requestDescribe).putWord(0).finish(), answerMetadata)
+		if err != nil && (isUnanswered(err) || strings.Contains(err.Error(), "refuses plain text")) {
+			return err
+		}
+	}
+	_, err := s.call(newFrame(requestAuth).putText(c.token).finish(), answerEmpty)
+	if err != nil && !isUnanswered(err) {
+		return fmt.Errorf("%s knows no tokens: it runs an earlier version", s.address)
+	}
+	return err
 }
 
 // searchLeader is probeAll, with short repeats while that waits for a silent node.
@@ -261,21 +316,24 @@ func (c *connector) probeAll(ctx context.Context) (*socket, error) {
 		socket *socket
 		err    error
 	}
-	results := make(chan probed)
+	results, v := make(chan probed), newVote(len(c.addresses), &c.cluster)
 	for _, address := range c.addresses {
 		go func(address string) {
-			s, err := c.probe(ctx, address, true)
+			s, err := c.probeGiven(ctx, address, v)
 			results <- probed{s, err}
 		}(address)
 	}
 	var leader *socket
 	var reasons []string
+	var tie error
 	tlsFailures := 0
 	for range c.addresses {
 		if result := <-results; result.err != nil {
 			reasons = append(reasons, result.err.Error())
 			if errors.Is(result.err, errTLS) {
 				tlsFailures++
+			} else if errors.Is(result.err, errTie) {
+				tie = result.err
 			}
 		} else if leader != nil {
 			result.socket.Close()
@@ -284,7 +342,9 @@ func (c *connector) probeAll(ctx context.Context) (*socket, error) {
 			cancel()
 		}
 	}
-	if leader == nil {
+	if leader == nil && tie != nil {
+		return nil, tie
+	} else if leader == nil {
 		sort.Strings(reasons)
 		report := strings.Join(reasons, "; ")
 		// One node of three with a bad certificate must not end the wait for an election.
@@ -296,6 +356,7 @@ func (c *connector) probeAll(ctx context.Context) (*socket, error) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	c.leader = leader.address
+	c.cluster.CompareAndSwap(0, uint64(leader.cluster))
 	return leader, nil
 }
 
@@ -307,7 +368,7 @@ func (c *connector) dialLeader(ctx context.Context) (*socket, error) {
 	if address != "" {
 		first, cancel := context.WithTimeout(ctx, c.headStart())
 		defer cancel()
-		if s, err := c.probe(first, address, false); err == nil {
+		if s, err := c.probe(first, address); err == nil {
 			return s, nil
 		}
 		c.forgetLeader(address)

@@ -25,6 +25,7 @@ const (
 	requestExec      = 8
 	requestQuery     = 9
 	requestInterrupt = 10
+	requestDescribe  = 18
 	requestHello     = 128
 	requestReadLevel = 129
 	requestSetID     = 133
@@ -37,6 +38,7 @@ const (
 	answerResult          = 6
 	answerRows            = 7
 	answerEmpty           = 8
+	answerMetadata        = 10
 	answerHello           = 128
 	answerAlreadyExecuted = 133
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 
-use quire_base::phrases::NOT_AUTHORIZED;
+use quire_base::phrases::{NOT_AUTHORIZED, PLAIN_TEXT};
 use quire_base::{NodeId, Permission};
 
 use super::caller::{Caller, Proof};
@@ -30,7 +30,10 @@ impl Need<'_> {
 /// Reason why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Denied {
-    #[error("this node refuses plain text from other machines: connect with TLS")]
+    #[error(
+        "this node {PLAIN_TEXT} from other machines: connect with TLS, and give the client the \
+         cluster's CA (--ca-file, ca_file)"
+    )]
     PlainText,
     #[error("this cluster needs a token, a password or a client certificate")]
     Anonymous,

@@ -17,6 +17,7 @@ from collections.abc import Callable, Collection
 
 from . import errors, names, wire
 from .credentials import Credentials
+from .search import Search
 
 DEFAULT_PORT = 9001
 # Time limit for one address to accept a connection, and for each step of its first answers.
@@ -109,12 +110,17 @@ class Link:
         self.address = address
         # The node may announce another address than the one that the client has used.
         self._addresses = {address}
-        self.node_id = 0
+        # What the node says in its greeting. Up to Quire 0.17 it tells no cluster.
+        self.node_id = self.leader_id = 0
+        self.leader = ""
+        self.cluster_id: str | None = None
+        self.greeting_seconds = 0.0
         # Last known `last_insert_rowid()` and `changes()` of the node's session.
         self.rowid = 0
         self.changes = 0
         self._socket = dial(address, credentials.ssl_context, seconds)
         self._auth_frame = credentials.auth_frame
+        self._is_plain = credentials.ssl_context is None
         self._received = bytearray()
         # Set while the link has an open database.
         self._cluster: Cluster | None = None
@@ -124,27 +130,29 @@ class Link:
         """Sends no last message of TLS. After a fork, that message would end the parent's link."""
         self._socket.close()
 
-    def greet(self, create: bool, wants_types: bool = False) -> tuple[int, str]:
-        """Sends the first requests. Returns id and address of the leader that the node knows."""
-        greeting = wire.encode_hello(create, wants_types)
-        self._send(wire.HANDSHAKE + self._auth_frame + greeting + wire.ASK_LEADER)
-        if self._auth_frame and self._read_frame()[0] != wire.EMPTY:
-            raise wire.Malformed("the server knows no tokens: it runs an earlier version")
+    def greet(self, create: bool, wants_types: bool = False) -> None:
+        """Asks who the node is, and who leads. It may be of another cluster, so it gets no token."""
+        self._send(wire.HANDSHAKE + wire.encode_hello(create, wants_types) + wire.ASK_LEADER)
         kind, hello = self._read_frame()
         if kind != wire.HELLO_OK or hello.read_u64() < wire.VERSION:
             raise wire.Malformed("the server is not Quire, or its version is too old")
         self.node_id = hello.read_u64()
+        if hello.offset < len(hello.body):
+            self.cluster_id = f"{hello.read_u64():016x}"
         kind, leader = self._read_frame()
         if kind != wire.NODE:
             raise wire.Malformed("the node did not name a leader")
-        return leader.read_u64(), leader.read_text()
+        self.leader_id, self.leader = leader.read_u64(), leader.read_text()
 
     def open(self, cluster: "Cluster", database: str) -> None:
         """Opens the database, and tells `cluster` the addresses of all members."""
         self._cluster = cluster
         self._socket.settimeout(_SILENCE_SECONDS)
         with self._translate_failures():
-            self._send(wire.ASK_MEMBERS)
+            auth_frame = b"" if self._would_expose_token() else self._auth_frame
+            self._send(auth_frame + wire.ASK_MEMBERS)
+            if auth_frame and self._read_frame()[0] != wire.EMPTY:
+                raise wire.Malformed("the server knows no tokens: it runs an earlier version")
             kind, nodes = self._read_frame()
             if kind == wire.NODES:
                 members = [(nodes.read_u64(), nodes.read_text()) for _ in range(nodes.read_u64())]
@@ -154,6 +162,14 @@ class Link:
             self.call(wire.encode_read_level(cluster.read))
         self.call(wire.encode_open(database))
         self._is_open = True
+
+    def _would_expose_token(self) -> bool:
+        """True if the node refuses plain text. It then names that cause in its answer to Open."""
+        if not self._auth_frame or not self._is_plain:
+            return False
+        self._send(wire.ASK_DESCRIPTION)
+        kind, answer = self._read_frame()
+        return kind == wire.FAILURE and b"refuses plain text" in answer.body
 
     def call(self, request: bytes, id_frame: bytes = b"", counts: bool = False) -> wire.Answer:
         """Sends a request and returns its answer. `counts` also asks for rowid and row count."""
@@ -295,65 +311,78 @@ class Cluster:
         self.is_cancelled = False
         self._credentials = credentials or Credentials()
         self._given = addresses
-        # The last leader is first. Addresses that failed are last.
-        self._order = list(addresses)
+        self._members: list[str] = []
+        # The results of the last search.
+        self._id: str | None = None
+        self._leader: list[str] = []
+        # The node that has last refused a request, and the addresses of the last frozen one.
+        self._doubted: str | None = None
+        self._frozen: Collection[str] = ()
         self._round_trip_seconds = 0.0
 
     def ask_last(self, address: str) -> None:
-        self._move(address, to_front=False)
+        self._doubted = address
 
     def check_cancelled(self) -> None:
         if self.is_cancelled:
             raise Cancelled("the connection was closed during this call")
 
     def set_members(self, members: list[str]) -> None:
-        known = self._given + members
-        kept = [address for address in self._order if address in known]
-        self._order = list(dict.fromkeys(kept + known))
+        self._members = members
 
     def connect_to_leader(self, skip: Collection[str] = ()) -> Link:
-        """Asks each address at most once. Raises `LinkLost` if no node says that it leads."""
-        waiting, results = list(self._order), dict.fromkeys(skip, "is silent")
-        named_leaders, tls_failures = {}, set()
-        prepare_names(waiting)
-        while waiting:
-            address = waiting.pop(0)
-            if address in results:
-                continue
-            try:
-                with contextlib.ExitStack() as cleanup:
-                    link = Link(address, self._credentials, _PROBE_SECONDS)
-                    cleanup.callback(link.close)
-                    asked_at = time.monotonic()
-                    leader_id, leader = link.greet(self.create, self.wants_types)
-                    if leader_id == link.node_id != 0:
-                        cleanup.pop_all()
-                        self._round_trip_seconds = time.monotonic() - asked_at
-                        self._move(address, to_front=True)
-                        return link
-            except _GREETING_FAILURES as error:
-                results[address] = f"failed ({error})"
-                if is_tls_refusal(error):
-                    tls_failures.add(address)
-                self._move(address, to_front=False)
-                continue
-            results[address] = f"named {leader}" if leader else "knows no leader"
-            if leader:
-                named_leaders[address] = leader
-                waiting.insert(0, leader)
+        """Asks each address at most once. Raises `LinkLost` if no node of the cluster leads."""
+        frozen, self._frozen = {*skip, *self._frozen}, skip
+        first = [address for address in self._given + self._leader if address not in skip]
+        later = [address for address in self._members if address not in skip]
+        results: dict[str, str] = dict.fromkeys(skip, "is silent")
+        named_leaders: dict[str, str] = {}
+        failures: dict[str, Exception] = {}
+        prepare_names(first + later)
+        # The search after the check of a frozen leader does not wait for that node again.
+        voters = set(self._given) - frozen
+        with Search(self._greet, voters, self._id) as search, contextlib.ExitStack() as cleanup:
+            search.start(first)
+            leader = None
+            for address, link in search.results(later):
+                if isinstance(link, Exception):
+                    if not isinstance(link, _GREETING_FAILURES):
+                        raise link
+                    results[address], failures[address] = f"failed ({link})", link
+                elif link.leader_id == link.node_id != 0:
+                    cleanup.close()
+                    leader = cleanup.enter_context(contextlib.closing(link))
+                    if address != self._doubted:
+                        break
+                else:
+                    link.close()
+                    results[address] = f"named {link.leader}" if link.leader else "knows no leader"
+                    if link.leader:
+                        named_leaders[address] = link.leader
+                        search.start({link.leader} - {*skip})
+            self._id = search.cluster_id
+            if leader is not None:
+                cleanup.pop_all()
+                self._id = leader.cluster_id or self._id
+                self._leader, self._doubted = [leader.address], None
+                self._round_trip_seconds = leader.greeting_seconds
+                return leader
         report = "; ".join(f"{address} {result}" for address, result in results.items())
         # One node of three with a bad certificate must not end the wait for an election.
+        tls_failures = {address for address, error in failures.items() if is_tls_refusal(error)}
         blocked = sum(named_leaders.get(address, address) in tls_failures for address in results)
         if 2 * blocked >= len(results):
             raise TlsFailed(report, maybe_executed=False)
+        if failures.keys() & (set(named_leaders.values()) - set(self._given)):
+            report += "; give an address for each member, or start the members with --advertise"
         raise LinkLost(report, maybe_executed=False)
 
     def ask_for_leader_id(self, address: str) -> int | None:
         """Asks on a new connection. Returns 0 if the node knows no leader, `None` if it fails."""
         seconds = _CHECK_SECONDS + 2 * self._round_trip_seconds
         try:
-            with contextlib.closing(Link(address, self._credentials, seconds)) as link:
-                return link.greet(self.create, self.wants_types)[0]
+            with contextlib.closing(self._greet(address, seconds)) as link:
+                return link.leader_id
         except _GREETING_FAILURES:
             return None
 
@@ -361,10 +390,15 @@ class Cluster:
         try:
             with contextlib.closing(self.connect_to_leader(skip)) as link:
                 return link.node_id
-        except LinkLost:
+        except (LinkLost, errors.NoLeader):
             return None
 
-    def _move(self, address: str, to_front: bool) -> None:
-        if address in self._order:
-            self._order.remove(address)
-            self._order.insert(0 if to_front else len(self._order), address)
+    def _greet(self, address: str, seconds: float = _PROBE_SECONDS) -> Link:
+        with contextlib.ExitStack() as cleanup:
+            link = Link(address, self._credentials, seconds)
+            cleanup.callback(link.close)
+            asked_at = time.monotonic()
+            link.greet(self.create, self.wants_types)
+            link.greeting_seconds = time.monotonic() - asked_at
+            cleanup.pop_all()
+        return link

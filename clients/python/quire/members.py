@@ -18,11 +18,12 @@ import sqlite3
 import ssl
 import time
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from .credentials import Credentials
 from .errors import REFUSALS, NoLeader, OutcomeUnknown, Refused, Rewound
 from .link import dial, is_tls_refusal, parse_address, prepare_names
+from .search import Search, Stranger
 
 T = TypeVar("T")
 
@@ -41,6 +42,8 @@ _HEAD_BYTES_MAX = 64 << 10
 ANSWER_BYTES_MAX = 64 << 20
 # Each error of a node has this header. A proxy's error lacks it.
 _CODE_HEADER = "quire-error"
+# A probe's answer has the node's cluster in this header. A node refuses a request with another one.
+_CLUSTER_HEADER = "quire-cluster"
 _JITTER = random.SystemRandom()
 
 
@@ -209,6 +212,14 @@ def _is_final(refusal: Refused) -> bool:
     return is_judged and refusal.code != "SQLITE_INTERRUPT"
 
 
+class _Readiness(NamedTuple):
+    status: int
+    cluster_id: str | None
+
+    def close(self) -> None:
+        pass
+
+
 class Retries:
     """Pauses between attempts. The time limit begins at the first failure."""
 
@@ -239,6 +250,10 @@ class Members:
         # The first address gets the requests. Addresses that failed are last. Threads replace the
         # list without a lock: a lost change only costs an attempt.
         self._order = list(dict.fromkeys(addresses))
+        self._given = addresses
+        # The results of the last search.
+        self._cluster_id: str | None = None
+        self._strangers: set[str] = set()
         self._must_search = True
         self._idle: collections.deque[Channel] = collections.deque()
         self._is_closed = False
@@ -254,6 +269,7 @@ class Members:
         cluster = self.call("GET", "/cluster")
         others = [it["address"] for it in cluster["members"] if it["id"] != cluster["node"]]
         self._order = list(dict.fromkeys(self._order + others))
+        self._cluster_id = cluster.get("cluster") if others else self._cluster_id
         self._must_search = True
 
     def call(self, method: str, path: str, body: object = None, has_key: bool = False) -> Any:
@@ -274,7 +290,7 @@ class Members:
                 try:
                     channel = self._take(address)
                     channel.watch(functools.partial(self._check_alive, address))
-                    status = channel.ask(method, path, headers, data)
+                    status = channel.ask(method, path, headers + self._name_cluster(), data)
                     answer = channel.read_body()
                 except BaseException as error:
                     if channel is not None:
@@ -313,7 +329,7 @@ class Members:
                     channel = self._dial(address)
                     cleanup.callback(channel.close)
                     channel.watch(functools.partial(self._check_stream, channel))
-                    status = channel.ask("GET", path, headers)
+                    status = channel.ask("GET", path, headers + self._name_cluster())
                     if status == 200 and _CODE_HEADER not in channel.headers:
                         cleanup.pop_all()
                         return channel
@@ -335,28 +351,40 @@ class Members:
         if self._is_closed:
             raise sqlite3.ProgrammingError("the database is closed")
         if self._must_search and len(self._order) > 1:
-            self._must_search = False
             self._find_leader()
-        return self._order[0]
+            self._must_search = False
+        return min(self._order, key=self._strangers.__contains__)
+
+    def _name_cluster(self) -> str:
+        return f"{_CLUSTER_HEADER}: {self._cluster_id}\r\n" if self._cluster_id else ""
 
     def _find_leader(self) -> None:
-        """Moves the leader to the front, and addresses without an answer to the end."""
+        """Chooses the cluster. Moves its leader to the front, and silent addresses to the end."""
         prepare_names(self._order)
-        for address in self._order:
-            status = self._probe(address, "/readyz?leader")
-            others = [it for it in self._order if it != address]
-            if status == 200:
-                self._order = [address, *others]
-                return
-            if status is None:
-                self._order = [*others, address]
+        ask = functools.partial(self._ask_readiness, path="/readyz?leader")
+        with Search(ask, self._given, self._cluster_id) as search:
+            search.start(self._given + self._order)
+            for address, answer in search.results():
+                self._strangers -= {address}
+                others = [it for it in self._order if it != address]
+                if isinstance(answer, Stranger):
+                    self._strangers |= {address}
+                elif isinstance(answer, Exception):
+                    self._order = [*others, address]
+                elif answer.status == 200:
+                    self._order = [address, *others]
+                    break
+            self._cluster_id = search.cluster_id
+
+    def _ask_readiness(self, address: str, path: str) -> _Readiness:
+        seconds = _CHECK_SECONDS + self._dial_seconds
+        with contextlib.closing(Channel(address, self._credentials, seconds)) as channel:
+            return _Readiness(channel.ask("GET", path), channel.headers.get(_CLUSTER_HEADER))
 
     def _probe(self, address: str, path: str) -> int | None:
         """Returns the status of a request on a new connection, or `None` without an answer."""
-        seconds = _CHECK_SECONDS + self._dial_seconds
         try:
-            with contextlib.closing(Channel(address, self._credentials, seconds)) as channel:
-                return channel.ask("GET", path)
+            return self._ask_readiness(address, path).status
         except OSError:
             return None
 
@@ -391,10 +419,19 @@ class Members:
         return self._dial(address)
 
     def _dial(self, address: str) -> Channel:
+        if self._credentials.auth_header and self._credentials.ssl_context is None:
+            self._check_takes_plain_text(address)
         began = time.monotonic()
         channel = Channel(address, self._credentials, _DIAL_SECONDS)
         self._dial_seconds = min(time.monotonic() - began, _DIAL_SECONDS)
         return channel
+
+    def _check_takes_plain_text(self, address: str) -> None:
+        """Asks without the token, so that a node that refuses plain text never gets it."""
+        with contextlib.closing(Channel(address, self._credentials, _DIAL_SECONDS)) as channel:
+            # A node that does not know its name refuses with 421 before it looks for TLS.
+            if (status := channel.ask("GET", "/version")) in (403, 421):
+                raise _make_refusal(status, channel.read_body())
 
     def _pop_idle(self) -> Channel | None:
         try:

@@ -25,7 +25,7 @@ FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3,
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
-_READ_LEVEL, _OUTCOME, _BATCH, _AUTH = 129, 135, 139, 146
+_DESCRIBE, _READ_LEVEL, _OUTCOME, _BATCH, _AUTH = 18, 129, 135, 139, 146
 
 READ_LEVELS = "linearizable", "lease"
 
@@ -167,6 +167,7 @@ def encode_hello(create: bool, wants_types: bool = False) -> bytes:
 HANDSHAKE = _U64.pack(1)
 ASK_LEADER = _encode_frame(_LEADER, _ZERO)
 ASK_MEMBERS = _encode_frame(_CLUSTER, _ZERO)
+ASK_DESCRIPTION = _encode_frame(_DESCRIBE, _ZERO)
 # An empty text runs nothing. Its answer has the rowid and the row count of the statement before.
 ASK_COUNTERS = encode_statement("", [], has_rows=False)
 

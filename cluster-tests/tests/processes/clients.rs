@@ -2,6 +2,7 @@
 
 pub mod driver;
 pub mod go;
+pub mod identity;
 pub mod libdqlite;
 pub mod own_clients;
 pub mod python;

@@ -29,6 +29,9 @@ pub const ADVICE_ROLLBACK: &str = ": send ROLLBACK first";
 /// Begins the error for a missing role, or for SQL that no client may run.
 pub const NOT_AUTHORIZED: &str = "not authorized: ";
 
+/// Part of a secure node's refusal of a client without TLS. The client then keeps its token.
+pub const PLAIN_TEXT: &str = "refuses plain text";
+
 /// Part of the error for a database that a member cannot read.
 pub const DAMAGED: &str = "is damaged";
 

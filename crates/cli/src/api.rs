@@ -7,6 +7,7 @@
 //! executed it.
 
 pub(crate) mod answers;
+mod cluster;
 #[cfg(test)]
 mod tests;
 
@@ -16,14 +17,16 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full};
-use hyper::header::{AUTHORIZATION, HOST};
-use hyper::{Method, Request, StatusCode};
+use hyper::body::Body as _;
+use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
+use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use quire_client::Options;
+use quire_client::wire::CLUSTER_HEADER;
+use quire_client::{ClusterId, Options};
 
 use super::{ask, credentials};
 
@@ -36,6 +39,9 @@ const PROBE_OF_MEMBER: &str = "/livez";
 /// Probe that a follower passes on. It passes over a member that is cut off or removed, and waits
 /// for the successor of a frozen leader, at which the outcome of a change would be unknown.
 const PROBE_OF_LEADER: &str = "/cluster?leader";
+
+/// Route that a secure node refuses with 403 if it comes in plain text from another machine.
+const PROBE_OF_PLAIN_TEXT: &str = "/version";
 
 /// Pause between the probes of a member that is working on a request, and their time limit.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -60,6 +66,7 @@ type Outgoing = Request<Full<Bytes>>;
 struct Answer {
     status: StatusCode,
     has_code: bool,
+    cluster: Option<ClusterId>,
     body: Bytes,
 }
 
@@ -125,20 +132,24 @@ impl Api {
     pub async fn send(&self, method: Method, path: &str, body: String) -> Result<Bytes> {
         ensure!(!self.addresses.is_empty(), "no address given");
         let is_read = method == Method::GET;
-        let request = build(method, path, body)?;
+        let mut request = build(method, path, body)?;
         let probe_path = if OWN_STATE.contains(&path) { PROBE_OF_MEMBER } else { PROBE_OF_LEADER };
-        let probe = build(Method::GET, probe_path, String::new())?;
-        let ping = build(Method::GET, PROBE_OF_MEMBER, String::new())?;
+        let mut probe = build(Method::GET, probe_path, String::new())?;
+        let ping = anonymous(PROBE_OF_MEMBER);
 
         ask::learn_any_name(&self.addresses).await;
         let deadline = Instant::now() + self.timeout;
+        let choice = cluster::choose(&self.addresses, deadline).await?;
+        choice.name_in(&mut request);
+        choice.name_in(&mut probe);
         let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
+        untried.retain(|address| !choice.excludes(address));
         if let Ok(last) = LAST_ANSWERED.lock() {
             untried.sort_by_key(|address| *address != *last);
         }
 
         let mut misses = Vec::new();
-        while Instant::now() < deadline {
+        while misses.is_empty() || Instant::now() < deadline {
             let chosen = match untried[..] {
                 // The GET itself shows whether the last member answers.
                 [only] if is_read => Some(only),
@@ -175,13 +186,14 @@ impl Api {
                 Err(miss) => misses.push(miss),
             }
         }
+        cluster::forget();
         Err(describe(&misses).into())
     }
 }
 
 /// Asks one member a probe, such as `/readyz`. The error has the member's address and its reason.
-pub(crate) async fn probe(address: &str, path: &str, within: Duration) -> Result<()> {
-    let request = build(Method::GET, path, String::new())?;
+pub(crate) async fn probe(address: &str, path: &'static str, within: Duration) -> Result<()> {
+    let request = anonymous(path);
     ask::learn_name(address).await;
     match exchange(address, &request, Instant::now() + within).await {
         Ok(answer) => answer.into_body().map(drop).with_context(|| address.to_owned()),
@@ -195,6 +207,14 @@ fn build(method: Method, path: &str, body: String) -> Result<Outgoing> {
         request = request.header(AUTHORIZATION, format!("Bearer {}", token.trim()));
     }
     request.body(Full::new(Bytes::from(body))).context("a name or the token has wrong characters")
+}
+
+/// Makes a GET without the token.
+fn anonymous(path: &'static str) -> Outgoing {
+    let mut request = Outgoing::default();
+    *request.uri_mut() = Uri::from_static(path);
+    request.headers_mut().insert(HOST, HeaderValue::from_static("localhost"));
+    request
 }
 
 /// Returns the first of `untried` that answers `probe`. Those that fail it move to `misses`.
@@ -225,8 +245,24 @@ async fn frozen(address: &str, probe: &Outgoing) {
     }
 }
 
-/// Sends one request to one member, on a connection of its own.
+/// Sends one request to one member. A node that refuses plain text gets no token, and no body,
+/// which may hold a password.
 async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
+    let has_secret =
+        request.headers().contains_key(AUTHORIZATION) || !request.body().is_end_stream();
+    if has_secret && !credentials::apply(Options::default()).dial.is_encrypted() {
+        match transmit(address, &anonymous(PROBE_OF_PLAIN_TEXT), deadline).await {
+            Ok(answer) if answer.status == StatusCode::FORBIDDEN => return Ok(answer),
+            Ok(_) => {}
+            Err(Miss::Lost(why)) => return Err(Miss::NotSent(why)),
+            Err(miss) => return Err(miss),
+        }
+    }
+    transmit(address, request, deadline).await
+}
+
+/// Sends one request on a connection of its own.
+async fn transmit(address: &str, request: &Outgoing, deadline: Instant) -> Result<Answer, Miss> {
     let options = credentials::apply(Options::default());
     if timeout_at(deadline, options.dial.learn_name(address)).await.is_err() {
         return Err(Miss::NotSent(format!("{address}: its name was not resolved in time")));
@@ -246,6 +282,7 @@ async fn exchange(address: &str, request: &Outgoing, deadline: Instant) -> Resul
         Ok::<_, hyper::Error>(Answer {
             status: head.status,
             has_code: head.headers.contains_key(CODE_HEADER),
+            cluster: head.headers.get(CLUSTER_HEADER).and_then(cluster::parse),
             body: body.collect().await?.to_bytes(),
         })
     };

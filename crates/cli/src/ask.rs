@@ -96,6 +96,14 @@ pub(crate) async fn check_answers(address: &str) -> anyhow::Result<()> {
     }
 }
 
+/// Returns the address at which a member of `client`'s cluster answers soon. Its listed one may lead
+/// nowhere from this machine, or into another cluster.
+pub(crate) async fn locate(client: &Client, id: u64, listed: &str) -> anyhow::Result<String> {
+    learn_name(listed).await;
+    let located = client.locate(id, listed).await;
+    located.map_err(|error| anyhow!("the member at {listed} does not answer ({error})"))
+}
+
 /// Outcome of [`race`].
 pub(crate) struct Race<'a, T, E> {
     /// The first address that has answered, with its answer.

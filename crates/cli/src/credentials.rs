@@ -177,6 +177,11 @@ impl Dial for ControlDial {
         })
     }
 
+    /// The socket is local, and the members of a secure cluster use TLS.
+    fn is_encrypted(&self) -> bool {
+        true
+    }
+
     fn has_relay(&self) -> bool {
         true
     }

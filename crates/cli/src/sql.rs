@@ -38,6 +38,7 @@ pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 
 pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitCode> {
+    args.check_local_node().await?;
     let text = match (args.sql.take(), &args.file) {
         (Some(sql), _) => sql,
         (None, Some(file)) if file != Path::new("-") => script::read(file)?,

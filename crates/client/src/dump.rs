@@ -6,6 +6,7 @@
 //! *Invariant*: [`Dump::piece`] returns `None` only after its pieces add up to [`Dump::bytes`]
 //! bytes. If the download ends early, it returns an error.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,7 +19,6 @@ use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
 use super::retry::call::Target;
 use super::transport::address::Stream;
 use super::transport::background::callers_runtime;
-use super::transport::connection::{dial_deadline, open_stream};
 use super::transport::leader::Backoff;
 use super::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::wire::response::Digest;
@@ -90,16 +90,14 @@ impl Client {
 
     async fn begin(
         &self,
-        address: &str,
+        address: &Arc<str>,
         request: &Request,
         deadline: Instant,
     ) -> Result<Download, AttemptError> {
         let options = &self.inner.options;
-        let dialled = dial_deadline(options, address, deadline).await;
-        let opened = open_stream(options, address, dialled);
-        let (stream, out) = opened.await.map_err(AttemptError::Again)?;
+        let stream = self.inner.open(address, false, false, deadline).await?.into_stream();
         let asked = Instant::now();
-        let begun = timeout_at(deadline, Dump::begin(stream, out, request, options.call_timeout));
+        let begun = timeout_at(deadline, Dump::begin(stream, request, options.call_timeout));
         let late = |_| AttemptError::Again(Outcome::TimedOut(asked.elapsed()));
         begun.await.map_err(late)?
     }
@@ -109,12 +107,12 @@ impl Dump {
     /// Sends the request and reads the answer up to the database's first byte.
     async fn begin(
         mut stream: Box<dyn Stream>,
-        mut out: BytesMut,
         request: &Request,
         patience: Duration,
     ) -> Result<Download, AttemptError> {
         let broke = |error: std::io::Error| AttemptError::Again(Outcome::Broke(error.to_string()));
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
+        let mut out = BytesMut::new();
         request.encode(&mut out).map_err(wrong)?;
         stream.write_all(&out).await.map_err(broke)?;
         stream.flush().await.map_err(broke)?;

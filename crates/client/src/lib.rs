@@ -120,6 +120,8 @@ pub use transport::address::{Dial, PlainDial, Stream};
 pub use transport::polling::Polling;
 #[cfg(feature = "tls")]
 pub use transport::tls::TlsDial;
+#[doc(hidden)]
+pub use transport::vote::{ClusterId, Verdict, Vote};
 #[cfg(feature = "serde_json")]
 pub use types::json::{Json, from_json};
 pub use types::params::{IntoParams, NamedParams};
@@ -139,8 +141,8 @@ use retry::attempt::{Effect, unexpected};
 use retry::call::{Call, Inner, Target};
 use retry::op::Op;
 use transport::address;
-use transport::background::Background;
-use transport::leader::Leaders;
+use transport::background::{Background, callers_runtime};
+use transport::leader::{Given, Leaders};
 use transport::pool::Pool;
 
 /// A client of a cluster, which sends its calls to the leader. A client made by [`Client::at`]
@@ -172,7 +174,8 @@ pub struct Description {
 }
 
 impl Client {
-    /// Makes a client from the addresses of some or all members. It connects at its first call.
+    /// Makes a client from the addresses of some or all members. It connects at its first call, and
+    /// uses only the cluster that most of these addresses belong to.
     ///
     /// # Errors
     ///
@@ -187,15 +190,19 @@ impl Client {
         }
         addresses.iter().try_for_each(|address| address::check(address))?;
         let servers = addresses.into_iter().map(Server::at).collect();
-        Ok(Client::with_store(Arc::new(MemoryStore::new(servers)), options))
+        Ok(Client::of_cluster(Given::Fixed(servers), options))
     }
 
     /// Makes a client that reads its servers from a store. It updates the store when members
     /// change. The client connects at its first call.
     pub fn with_store(store: Arc<dyn ServerStore>, options: Options) -> Client {
+        Client::of_cluster(Given::Stored(store), options)
+    }
+
+    fn of_cluster(given: Given, options: Options) -> Client {
         let (options, counters) = (Arc::new(options), Arc::new(Counters::default()));
         let background = Arc::new(Background::new(&*options.dial));
-        let leaders = Leaders::new(store, options.clone(), counters.clone(), background.clone());
+        let leaders = Leaders::new(given, options.clone(), counters.clone(), background.clone());
         Client::with_target(options, Target::Leader(Arc::new(leaders)), counters, background)
     }
 
@@ -234,6 +241,34 @@ impl Client {
         let (options, background) = (self.inner.options.clone(), self.inner.pool.background());
         let target = Target::Member(address.into());
         Ok(Client::with_target(options, target, Arc::default(), background))
+    }
+
+    /// Returns an address for [`Client::at`] at which the member `id` answers: the one that the
+    /// cluster has `listed`, or else one that this client was given, such as a forwarded port.
+    ///
+    /// # Errors
+    ///
+    /// [`DriverError::Member`]: no address leads to that member. It holds the result of `listed`.
+    pub async fn locate(&self, id: u64, listed: &str) -> Result<String, DriverError> {
+        callers_runtime()?;
+        let Target::Leader(leaders) = &self.inner.target else { return Ok(listed.to_owned()) };
+        leaders.locate(id, listed).await.map_err(|outcome| failed_at(listed, outcome))
+    }
+
+    /// Succeeds if a node of this client's cluster answers at `address`. It needs no leader.
+    #[doc(hidden)]
+    pub async fn check_address(&self, address: &str) -> Result<(), DriverError> {
+        callers_runtime()?;
+        let Target::Leader(leaders) = &self.inner.target else { return Ok(()) };
+        leaders.identify(address).await.map(drop).map_err(|outcome| failed_at(address, outcome))
+    }
+
+    /// Returns the address to which calls go now. The leader may know itself by another one.
+    #[doc(hidden)]
+    pub async fn address_in_use(&self) -> Result<String, DriverError> {
+        let call = self.call(Effect::Read, Instant::now() + self.inner.options.call_timeout);
+        let (mut lent, _) = self.inner.run(call, &Op::Plain(Request::Leader)).await?;
+        Ok(lent.get().map_err(|fault| unexpected(fault.cause()))?.address().to_string())
     }
 
     /// Closes the client and all its clones. New calls fail with [`DriverError::Closed`]. Waits up
@@ -440,6 +475,10 @@ impl Client {
             deadline,
         }
     }
+}
+
+fn failed_at(address: &str, outcome: Outcome) -> DriverError {
+    DriverError::Member { attempt: Attempt { address: address.to_owned(), outcome } }
 }
 
 /// Compiles the Rust code of docs/clients.md as a doctest.

@@ -7,7 +7,8 @@
 //! | `SqliteStore` | a table `servers` of an SQLite file, as in go-dqlite (feature `sqlite`) |
 //!
 //! The client reads the store whenever it searches for the leader. The client writes the store when
-//! the leader's list of members differs from the stored list.
+//! the leader's list of members differs from the stored list, unless the leader's own address does
+//! not lead to it from this machine.
 //!
 //! *Invariant*: a store is replaced as a whole. A crash leaves the old list or the new one.
 

@@ -53,6 +53,16 @@ impl Client {
         self.context.access.admit(&self.caller, need).await
     }
 
+    /// Requires any role, for the request by which a client learns whether it may send its token in
+    /// plain text. The metrics do not count that this token is missing.
+    pub(crate) async fn require_before_token(&self) -> Result<(), Denied> {
+        if self.context.access.rules().check(&self.caller, Need::AnyRole) == Err(Denied::Anonymous)
+        {
+            return Err(Denied::Anonymous);
+        }
+        self.require(Need::AnyRole).await.map(drop)
+    }
+
     /// Like [`Client::require`], without the wait: for work that has begun.
     pub(crate) fn check(&self, need: Need<'_>) -> Result<Permission, Denied> {
         self.context.access.check(&self.caller, need)

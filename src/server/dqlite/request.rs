@@ -14,6 +14,7 @@ mod sql;
 mod stores;
 
 use std::io::{self, ErrorKind::InvalidData};
+use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ use crate::server::client::{BY_OPERATOR, Client, ClientSession, Once, Replica, S
 use crate::server::net::accepted::Counted;
 use crate::server::net::sockets::ConnectionPermit;
 use crate::sqlite::{Cancel, Retention};
+use quire_backup::owner::cluster_name;
 use quire_base::memory::Held;
 use quire_base::sql::is_read_only;
 use quire_base::{Freshness, ReadLevel, RequestId};
@@ -301,7 +303,10 @@ impl DqliteConnection {
             session.exempt_transaction();
         }
         self.version = version.clamp(1, wire::EXTENSION_VERSION);
-        Response::HelloOk { version: self.version, node: self.client.member().id() }
+        let member = self.client.member();
+        let name = cluster_name(member.network().cluster());
+        let cluster = name.and_then(|name| NonZeroU64::new(u64::from_str_radix(&name, 16).ok()?));
+        Response::HelloOk { version: self.version, node: member.id(), cluster }
     }
 
     fn read_level(&mut self, level: u64, max_staleness_ms: u64) -> Response {

@@ -39,8 +39,10 @@ use crate::server::client::{Client, Protocol, Replica, SessionOptions, memory};
 use crate::server::context::ConnectionContext;
 use crate::server::net::accepted::Origin;
 use crate::server::net::sockets::ConnectionPermit;
+use quire_backup::owner::cluster_name;
 use quire_base::memory::Held;
 use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
+use quire_client::wire::CLUSTER_HEADER;
 
 use super::generations::Generations;
 use super::options::{self, Options};
@@ -288,13 +290,21 @@ fn malformed(error: impl std::fmt::Display) -> Problem {
     Problem::bad("BAD_REQUEST", format!("the JSON is wrong: {error}"))
 }
 
-/// Refuses compressed bodies, and requests that a web page makes in its visitor's name.
+/// Refuses requests for another cluster, compressed bodies, and requests that a web page makes in
+/// its visitor's name.
 fn check_head(connection: &HttpConnection, head: &Parts) -> Result<(), Problem> {
     let context = &connection.services.context;
     let refuse = |status, reason, why: String| {
         series(&context.member.metrics().refused, &[("door", "http"), ("reason", reason)]).inc();
         Err(Problem::new(status, "REFUSED", why))
     };
+    if let Some(meant) = head.headers.get(CLUSTER_HEADER)
+        && cluster_name(context.member.network().cluster()).is_some_and(|own| own != *meant)
+    {
+        let why =
+            "this node belongs to another cluster than the request names: try another address";
+        return Err(Problem::unavailable("UNAVAILABLE", why));
+    }
     if head.headers.get(CONTENT_ENCODING).is_some_and(|encoding| encoding != "identity") {
         let why = "this node takes no compressed bodies".to_owned();
         return refuse(StatusCode::UNSUPPORTED_MEDIA_TYPE, "compressed", why);

@@ -25,6 +25,7 @@ const QUICK: &[&str] = &[
     "retrying",
     "counters",
     "credentials",
+    "clusters",
     "events",
     "django",
     "dialect.Dialect",
@@ -68,6 +69,17 @@ fn the_python_client() -> Result<()> {
     run(&mut python_tests(size(QUICK, &[], &[]))?, "python")
 }
 
+/// A user forgets the CA. Neither a command nor Python may send a token or a password to a secure
+/// node. The network namespace has only loopback, with a second address that is not one of loopback.
+#[test]
+#[cfg_attr(lacks = "python", ignore = "needs python")]
+fn a_forgotten_ca_exposes_no_secret() -> Result<()> {
+    const ENTER: &str = "ip link set lo up && ip address add 192.0.2.1/32 dev lo && exec \"$@\"";
+    let mut command = Command::new("unshare");
+    command.args(["-rn", "sh", "-c", ENTER, "sh"]).arg(python()?);
+    run(command.args(["-B", "-m", "unittest", "tests.plain_text"]), "python")
+}
+
 /// A team upgrades its programs before its cluster.
 #[test]
 #[ignore = "long, needs python and the last release"]
@@ -85,7 +97,9 @@ fn the_clients_of_the_last_release() -> Result<()> {
     let mut go = Command::new("go");
     go.args(["test", "-count=1", "-short"]).env("CGO_ENABLED", "0");
     run_against(program()?, &mut go, &clients.join("go"))?;
-    run_against(program()?, &mut python_tests(QUICK)?, &clients.join("python"))
+    let has_module = |name: &&str| *name != "clusters";
+    let modules: Vec<&str> = QUICK.iter().copied().filter(has_module).collect();
+    run_against(program()?, &mut python_tests(&modules)?, &clients.join("python"))
 }
 
 fn run_application(name: &str) -> Result<()> {

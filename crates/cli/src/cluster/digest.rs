@@ -21,7 +21,7 @@ use quire_client::{Client, Digest, NodeInfo, Options};
 
 use crate::api::Api;
 use crate::args::{ServerArgs, parse_wait};
-use crate::ask::check_answers;
+use crate::ask::locate;
 use crate::data::sets::Which;
 use crate::data::settings;
 use crate::process::{say, say_json};
@@ -57,15 +57,13 @@ pub(crate) async fn run(args: &DigestArgs) -> Result<()> {
     // One dead member must not hide whether the others agree.
     let listed = client.cluster().await?;
     let check = async |member: &NodeInfo| {
-        let address = member.address.to_string();
-        let answered = check_answers(&address).await;
-        (member.id, address, answered)
+        (member.id, locate(&client, member.id, &member.address.to_string()).await)
     };
     let mut members = Vec::new();
     let mut faults = Vec::new();
-    for (id, address, answered) in join_all(listed.iter().map(check)).await {
-        match answered {
-            Ok(()) => members.push((id, address)),
+    for (id, located) in join_all(listed.iter().map(check)).await {
+        match located {
+            Ok(address) => members.push((id, address)),
             // Each copy is compared with the leader's.
             Err(error) if id == leader => return Err(error.context("the leader has failed")),
             Err(error) => faults.push(format!("member {id} was not compared: {error}")),

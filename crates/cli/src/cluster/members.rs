@@ -25,7 +25,8 @@ use quire_client::{self, Client, DriverError, Options, Role};
 use crate::api::Api;
 use crate::api::answers::{ClearedLoss, ClusterName, ClusterState, Invitation};
 use crate::args::{ServerArgs, parse_wait};
-use crate::ask::{self, ANSWER_MAX, check_answers, learn_name};
+use crate::ask::{self, ANSWER_MAX, learn_name};
+use crate::credentials::THIS_NODE;
 use crate::data::schema;
 use crate::process::{note, say, say_json};
 
@@ -264,21 +265,23 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             }
         }
         ClusterCommand::Describe(named) => {
-            let member = named.find().await?;
-            check_answers(&member.address.to_string()).await?;
             let client = named.asked.client()?;
-            let described = client.at(&member.address.to_string())?.describe().await?;
+            let member = find(&client, &named.member).await?;
+            let described = client.at(&locate(&client, &member).await?)?.describe().await?;
             let mut line = MemberLine::new(&member);
             line.describe(described);
             named.asked.show(&[line], table)
         }
         ClusterCommand::Weight { named, weight } => {
-            let member = named.find().await?;
-            check_answers(&member.address.to_string()).await?;
             let client = named.asked.client()?;
-            Ok(client.at(&member.address.to_string())?.set_weight(*weight).await?)
+            let member = find(&client, &named.member).await?;
+            Ok(client.at(&locate(&client, &member).await?)?.set_weight(*weight).await?)
         }
     }
+}
+
+async fn locate(client: &Client, member: &quire_client::NodeInfo) -> Result<String> {
+    ask::locate(client, member.id, &member.address.to_string()).await
 }
 
 fn role_of(member: &quire_client::NodeInfo) -> Option<Role> {
@@ -314,7 +317,7 @@ async fn transfer(client: &Client, name: &str) -> Result<()> {
 
     match client.transfer(Some(id)).await {
         Err(error) if error.to_string().contains(TRANSFER_FAILED) => {
-            let cause = check_answers(&member.address.to_string()).await.err();
+            let cause = locate(client, &member).await.err();
             let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
             bail!("{error}{cause}. `quire cluster leader` shows who leads now")
         }
@@ -338,6 +341,10 @@ fn report_faults(lines: &[MemberLine], strict: bool) -> Result<()> {
         } else if strict && trouble.is_some() {
             faults.push(format!("member {id} ({address}) is not healthy"));
         }
+    }
+    if lines.iter().any(|line| line.is_forwarded) && lines.iter().any(|line| !line.answers) {
+        let why = "the members' own addresses do not lead to them from this machine";
+        faults.push(format!("{why}: give an address for each, or start them with --advertise"));
     }
     ensure!(!strict || faults.is_empty(), "{}", faults.join("; "));
 
@@ -413,22 +420,31 @@ impl RequestArgs {
         }
     }
 
-    /// Returns the list of any server, if too few of its voters answer to elect a leader.
+    /// Returns the list of any server, if too few of its voters answer to elect a leader, or if no
+    /// address leads to the leader.
     async fn list_without_quorum(&self, client: &Client) -> Option<Vec<MemberLine>> {
         let addresses = self.server.addresses();
         let servers: Vec<&str> = addresses.iter().map(String::as_str).collect();
         let question = |server| async move {
             learn_name(server).await;
+            client.check_address(server).await?;
             ask::client(server, ANSWER_MAX, ANSWER_MAX)?.cluster().await
         };
         let (_, members) = ask::race(&servers, question).await.winner?;
         let asked = members.iter().map(|member| MemberLine::ask(client, member, false));
-        let lines = futures::future::join_all(asked).await;
+        let mut lines = futures::future::join_all(asked).await;
+
+        // Behind a forwarded port, a silent leader may only be out of this machine's reach.
+        let leader = lines.iter().filter(|line| line.is_forwarded).find_map(|line| line.follows);
+        for line in &mut lines {
+            line.leader = !line.answers && Some(line.id) == leader;
+        }
 
         let voters = lines.iter().filter(|line| line.role == Role::Voter.to_string());
         let answering = voters.clone().filter(|line| line.answers).count();
         let lacks_quorum = answering < quire_base::quorum::votes_needed(voters.count());
-        (lacks_quorum && !lines.is_empty()).then_some(lines)
+        let misses_leader = lines.iter().any(|line| line.leader);
+        ((lacks_quorum || misses_leader) && !lines.is_empty()).then_some(lines)
     }
 
     async fn list_at_leader(client: &Client, leader: u64) -> Result<Vec<MemberLine>> {
@@ -514,6 +530,12 @@ struct MemberLine {
     /// Reason why the member is not healthy.
     #[serde(skip_serializing_if = "Option::is_none")]
     trouble: Option<String>,
+    /// True when the member answers at a given address, and not at its own.
+    #[serde(skip)]
+    is_forwarded: bool,
+    /// The leader that the member hears.
+    #[serde(skip)]
+    follows: Option<u64>,
 }
 
 impl MemberLine {
@@ -529,17 +551,20 @@ impl MemberLine {
 
     async fn ask(client: &Client, member: &quire_client::NodeInfo, leader: bool) -> MemberLine {
         let mut line = MemberLine { leader, ..MemberLine::new(member) };
-        learn_name(&line.address).await;
         // An error is ignored. `table` shows "does not answer" for such a member.
-        let _ = tokio::time::timeout(ANSWER_MAX, line.ask_member(client)).await;
+        if let Ok(address) = locate(client, member).await {
+            line.is_forwarded = address != line.address && address != THIS_NODE;
+            let _ = tokio::time::timeout(ANSWER_MAX, line.ask_member(client, &address)).await;
+        }
         line
     }
 
-    async fn ask_member(&mut self, client: &Client) -> Result<(), DriverError> {
-        let member = client.at(&self.address)?;
+    async fn ask_member(&mut self, client: &Client, address: &str) -> Result<(), DriverError> {
+        let member = client.at(address)?;
         self.describe(member.describe().await?);
         let status = member.status().await?;
         self.trouble = Some(status.wrong.to_string()).filter(|why| !why.is_empty());
+        self.follows = status.why.as_bytes().is_empty().then_some(status.leader);
         // A leader that has lost its quorum keeps its title.
         self.leader &= !status.why.to_string().starts_with(NO_LEADER);
         Ok(())
@@ -616,12 +641,7 @@ mod tests {
             role: "stand-by".to_owned(),
             leader: false,
             answers: false,
-            failure_domain: None,
-            weight: None,
-            behind: None,
-            room_bytes: None,
-            status: None,
-            trouble: None,
+            ..MemberLine::default()
         };
         let text = table(&[line]);
         assert!(text.contains("stand-by") && text.contains("does not answer"), "{text}");

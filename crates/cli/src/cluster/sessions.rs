@@ -20,7 +20,7 @@ use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
     SESSION_RUNNING,
 };
-use quire_client::{DriverError, SessionInfo};
+use quire_client::{Client, DriverError, Options, SessionInfo};
 
 use crate::args::ServerArgs;
 use crate::ask::{self, ANSWER_MAX, ListedMember};
@@ -86,30 +86,35 @@ impl std::fmt::Display for Name {
 pub(crate) async fn run(args: &SessionsArgs) -> Result<()> {
     match &args.command {
         None => list(args).await,
-        Some(SessionsCommand::End { server, session }) => end(&server.addresses(), *session).await,
+        Some(SessionsCommand::End { server, session }) => end(server, *session).await,
     }
 }
 
-/// Asks the servers for the cluster's members. Returns the first list that is not empty.
-async fn members(servers: &[String]) -> Result<Vec<ListedMember>> {
+/// Asks the servers for the cluster's members. Returns the first list that is not empty, and a
+/// client that can locate them.
+async fn members(server: &ServerArgs) -> Result<(Client, Vec<ListedMember>)> {
+    let servers = server.addresses();
     ensure!(!servers.is_empty(), "no server is given");
+    let client = server.client(Options { call_timeout: ANSWER_MAX, ..Options::default() })?;
     let servers: Vec<&str> = servers.iter().map(String::as_str).collect();
 
-    let question = |server| async move {
+    let question = async |server| {
+        ask::learn_name(server).await;
+        client.check_address(server).await?;
         let members = ask::members(server, ANSWER_MAX).await?;
         ensure!(!members.is_empty(), "{server} belongs to no cluster yet");
         Ok(members)
     };
     let race = ask::race(&servers, question).await;
     if let Some((_, members)) = race.winner {
-        return Ok(members);
+        return Ok((client, members));
     }
     let reasons: Vec<String> = race.failures.iter().map(|(_, error)| error.to_string()).collect();
     bail!("{}", reasons.join("; "))
 }
 
 async fn list(args: &SessionsArgs) -> Result<()> {
-    let mut members = members(&args.server.addresses()).await?;
+    let (client, mut members) = members(&args.server).await?;
     if let Some(node) = &args.node {
         members.retain(|member| member.address == *node || member.id.to_string() == *node);
         if members.is_empty() {
@@ -118,8 +123,10 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     }
     let asked = members.iter().map(async |member| {
         ask::learn_name(&member.address).await;
-        let reply =
-            async { ask::client(&member.address, ANSWER_MAX, ANSWER_MAX)?.sessions().await };
+        let reply = async {
+            let address = client.locate(member.id, &member.address).await?;
+            ask::client(&address, ANSWER_MAX, ANSWER_MAX)?.sessions().await
+        };
         (member, reply.await)
     });
     let (mut found, mut hidden, mut answers) = (Vec::new(), 0, 0);
@@ -159,13 +166,13 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     Ok(())
 }
 
-async fn end(servers: &[String], session: Name) -> Result<()> {
-    let members = members(servers).await?;
+async fn end(server: &ServerArgs, session: Name) -> Result<()> {
+    let (client, members) = members(server).await?;
     let member = members.iter().find(|member| member.id == session.member);
     let member = member.ok_or_else(|| anyhow!("there is no member {}", session.member))?;
-    ask::check_answers(&member.address).await?;
+    let address = ask::locate(&client, member.id, &member.address).await?;
 
-    let client = ask::client(&member.address, ANSWER_MAX, END_MAX)?;
+    let client = ask::client(&address, ANSWER_MAX, END_MAX)?;
     let what = match client.end_session(session.number).await {
         Ok(ENDED_TRANSACTION) => "its transaction was rolled back; the client gets an error",
         Ok(ENDED_STATEMENT) => "its statement was interrupted; the client gets an error",

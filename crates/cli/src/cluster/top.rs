@@ -56,6 +56,8 @@ pub struct TopArgs {
 /// What one member has said.
 struct Sample {
     at: Instant,
+    /// The address at which the member has answered.
+    address: String,
     cluster: ClusterState,
     /// Values by series, as in `quire_is_leader`.
     metrics: BTreeMap<String, f64>,
@@ -119,12 +121,15 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         ..Options::default()
     })?;
     let mut members = api.get_as::<ClusterState>("/cluster").await?.members;
-    let mut before = sample_all(&members).await;
+    let mut before = sample_all(&client, &members).await;
     loop {
         tokio::time::sleep(args.every).await;
         // The first addresses may be gone by now.
-        api.addresses = members.iter().map(|member| member.address.clone()).collect();
-        let (now, projections) = tokio::join!(sample_all(&members), projections(&api, &client));
+        if !before.is_empty() {
+            api.addresses = before.values().map(|sample| sample.address.clone()).collect();
+        }
+        let (now, projections) =
+            tokio::join!(sample_all(&client, &members), projections(&api, &client));
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
         output.width = width();
@@ -160,9 +165,10 @@ fn newest(samples: &BTreeMap<u64, Sample>) -> Option<&Sample> {
     samples.values().max_by_key(|sample| (sample.cluster.term, sample.cluster.is_from_leader()))
 }
 
-async fn sample_all(members: &[Member]) -> BTreeMap<u64, Sample> {
+async fn sample_all(client: &Client, members: &[Member]) -> BTreeMap<u64, Sample> {
     let sample = async |member: &Member| {
-        let api = Api { addresses: vec![member.address.clone()], timeout: ANSWER_MAX };
+        let address = crate::ask::locate(client, member.id, &member.address).await.ok()?;
+        let api = Api { addresses: vec![address.clone()], timeout: ANSWER_MAX };
         let metrics = api.send(Method::GET, "/metrics", String::new());
         let (cluster, metrics, slow) =
             tokio::join!(api.get_as("/cluster"), metrics, api.get_as("/slow"));
@@ -173,6 +179,7 @@ async fn sample_all(members: &[Member]) -> BTreeMap<u64, Sample> {
         // Only an admin sees the slow statements.
         let sample = Sample {
             at: Instant::now(),
+            address,
             cluster: cluster.ok()?,
             metrics,
             slow: slow.unwrap_or_default(),
@@ -335,6 +342,7 @@ mod tests {
         let slow = json!({ "statements": [{ "database": "shop", "statement": long }] });
         let sample = Sample {
             at: Instant::now(),
+            address: String::new(),
             cluster: from_value(json!({ "leader": 1, "term": 2, "trouble": long })).unwrap(),
             metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
             slow: from_value(slow).unwrap(),
@@ -367,7 +375,7 @@ mod tests {
             let at = start + Duration::from_secs(seconds);
             let cluster = ClusterState::default();
             let slow = SlowStatements::default();
-            BTreeMap::from([(1, Sample { at, cluster, metrics, slow })])
+            BTreeMap::from([(1, Sample { at, address: String::new(), cluster, metrics, slow })])
         };
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);

@@ -39,7 +39,7 @@ pub(super) async fn run(
     sets::check_leader(client).await?;
 
     // On the leader, the pages need not cross the network before they enter the log.
-    let addresses = vec![client.leader().await?.address];
+    let addresses = vec![client.address_in_use().await?];
     let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * pages };
     let path = format!("/db/{from}/copy");
     let copy = async { Ok(api.call_as(Method::POST, &path, json!({ "to": to })).await) };

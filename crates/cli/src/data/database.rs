@@ -276,7 +276,7 @@ pub async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Js
     loop {
         let address = match at {
             Some(address) => address.to_owned(),
-            None => client.leader().await?.address,
+            None => client.address_in_use().await?,
         };
         let answer = Api { addresses: vec![address], timeout: LOOK_UP_MAX }.get(path).await;
         attempts += 1;
@@ -306,7 +306,7 @@ pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
 }
 
 async fn leader_api(client: &Client) -> Result<Api> {
-    Ok(Api { addresses: vec![client.leader().await?.address], timeout: LOOK_UP_MAX })
+    Ok(Api { addresses: vec![client.address_in_use().await?], timeout: LOOK_UP_MAX })
 }
 
 async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Result<()> {

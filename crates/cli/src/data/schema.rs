@@ -236,7 +236,7 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
         let mut line = LevelLine::of(node);
         // The address of an application's instance is no member's, and must not get our token.
         if line.name == name_of_member(line.id)
-            && let Some(own) = ask_at(client, &line.address, ASK_MAX).await
+            && let Some(own) = ask_at(client, line.id, &line.address, ASK_MAX).await
         {
             line.gate = Some(own.gate.to_string());
             // An open gate stays open when another node takes API extensions back.
@@ -274,15 +274,20 @@ pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
         return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
     }
     let members = client.cluster().await?;
-    let asked = members.iter().map(|member| ask_at(client, &member.address, ASK_MAX));
+    let asked = members.iter().map(|member| ask_at(client, member.id, &member.address, ASK_MAX));
     Ok(futures::future::join_all(asked).await.into_iter().flatten().next())
 }
 
-async fn ask_at(client: &Client, node: &impl ToString, within: Duration) -> Option<SchemaStatus> {
-    let address = node.to_string();
-    crate::ask::learn_name(&address).await;
-    let client = client.at(&address).ok()?;
-    tokio::time::timeout(within, client.schema()).await.ok()?.ok()
+async fn ask_at(
+    client: &Client,
+    id: u64,
+    listed: &impl ToString,
+    within: Duration,
+) -> Option<SchemaStatus> {
+    let listed = listed.to_string();
+    crate::ask::learn_name(&listed).await;
+    let asked = async { client.at(&client.locate(id, &listed).await?)?.schema().await };
+    tokio::time::timeout(within, asked).await.ok()?.ok()
 }
 
 /// Looks for a node that is running a schema migration, and returns the status that it reports.
@@ -293,7 +298,7 @@ async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaSt
     let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
     let absent = known.nodes.iter().filter(|node| !has(node, NodeStatus::Online));
     let members = absent.filter(|node| node.name.to_string() == name_of_member(node.id));
-    let asked = members.map(|node| ask_at(client, &node.address, ASK_MIGRATING_MAX));
+    let asked = members.map(|node| ask_at(client, node.id, &node.address, ASK_MIGRATING_MAX));
     let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
     let reports = futures::future::join_all(asked).await;
     reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))

@@ -69,6 +69,16 @@ impl SqlArgs {
         Ok(Client::new(self.server.addresses(), self.options())?)
     }
 
+    /// Local reads go to the first address. Fails if the others belong to another cluster.
+    pub(super) async fn check_local_node(&self) -> Result<()> {
+        if self.read == Some(ReadLevel::Local)
+            && let [first, _, ..] = &self.server.addresses()[..]
+        {
+            self.admin()?.check_address(first).await?;
+        }
+        Ok(())
+    }
+
     pub(super) fn session(&self, database: &str) -> Result<Session> {
         let client = match (self.read, self.server.addresses().first()) {
             (Some(ReadLevel::Local), Some(first)) => {

@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, HOST};
-use hyper::{Request, Response};
+use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::time::{Instant, timeout};
@@ -18,8 +18,8 @@ use crate::retry::attempt::{AttemptError, unexpected};
 use crate::retry::call::Target;
 use crate::transport::leader::Backoff;
 use crate::transport::leader::frozen::{FROZEN, unless_frozen};
-use crate::wire::code;
 use crate::wire::pull::{PullHeader, PullRequest, Revision};
+use crate::wire::{CLUSTER_HEADER, code};
 use crate::{Database, DriverError, Options};
 
 use super::file::Staging;
@@ -59,7 +59,12 @@ pub(super) async fn pull(
             Target::Leader(leaders) => leaders.find(deadline).await?,
             Target::Member(address) => address.clone(),
         };
-        let asked = Box::pin(timeout(patience, ask(options, &address, request.clone())));
+        let mut request = request.clone();
+        let cluster = inner.target.leaders().and_then(|leaders| leaders.cluster());
+        if let Some(Ok(cluster)) = cluster.map(|id| format!("{id:016x}").try_into()) {
+            request.headers_mut().insert(CLUSTER_HEADER, cluster);
+        }
+        let asked = Box::pin(timeout(patience, ask(options, &address, request)));
         let read =
             match unless_frozen(inner.target.leaders(), &address, Instant::now(), asked).await {
                 Some(Ok(Ok(body))) => download.read(body).await,
@@ -83,19 +88,37 @@ pub(super) async fn pull(
     }
 }
 
-/// Returns the body of a successful answer.
-async fn ask(
+async fn send(
     options: &Options,
     address: &str,
     request: Request<Full<Bytes>>,
-) -> Result<Incoming, AttemptError> {
+) -> Result<Response<Incoming>, AttemptError> {
     options.dial.learn_name(address).await;
     let dialled = timeout(options.dial_timeout, options.dial.dial(address)).await;
     let stream = TokioIo::new(dialled.map_err(broke)?.map_err(broke)?);
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(stream).await.map_err(broke)?;
     tokio::spawn(connection);
-    let response: Response<_> = sender.send_request(request).await.map_err(broke)?;
+    sender.send_request(request).await.map_err(broke)
+}
+
+/// Returns the body of a successful answer.
+async fn ask(
+    options: &Options,
+    address: &str,
+    request: Request<Full<Bytes>>,
+) -> Result<Incoming, AttemptError> {
+    // A node that refuses plain text must not get the token.
+    let mut refusal = None;
+    if options.token.is_some() && !options.dial.is_encrypted() {
+        let question = Request::get("/version").header(HOST, "localhost").body(Full::default());
+        let answer = send(options, address, question.map_err(broke)?).await?;
+        refusal = (answer.status() == StatusCode::FORBIDDEN).then_some(answer);
+    }
+    let response = match refusal {
+        Some(refusal) => refusal,
+        None => send(options, address, request).await?,
+    };
     let (status, body) = (response.status().as_u16(), response.into_body());
     if status == 200 {
         return Ok(body);

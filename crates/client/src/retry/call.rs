@@ -117,6 +117,14 @@ fn classify_attempt_fault(
     classify_fault(effect, fault)
 }
 
+/// Classifies the refusal of a request that prepares a connection.
+fn classify_refusal(refusal: Response) -> AttemptError {
+    match refusal {
+        Response::Failure { code, message } => classify_failure(Effect::Read, code, &message),
+        _ => AttemptError::Fail(unexpected("another answer to Open")),
+    }
+}
+
 pub(crate) enum CallAnswer {
     /// The connection and the first message of the answer. If that message holds rows, more
     /// messages may follow on the connection.
@@ -337,6 +345,27 @@ impl Inner {
         Ok(connection)
     }
 
+    /// Opens a connection to a node of the client's cluster, and logs in.
+    pub(crate) async fn open(
+        &self,
+        address: &Arc<str>,
+        follower: bool,
+        create: bool,
+        deadline: Instant,
+    ) -> Result<Box<Connection>, AttemptError> {
+        let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
+        let dialled = self.dial(address, follower, deadline).await;
+        let mut connection = dialled.map_err(AttemptError::Again)?;
+        if let Some(refusal) = connection.greet(create, deadline).await.map_err(faulty)? {
+            return Err(classify_refusal(refusal));
+        }
+        if let Some(leaders) = self.target.leaders() {
+            leaders.admit(&connection).map_err(AttemptError::Again)?;
+        }
+        connection.show_token(&self.options, deadline).await.map_err(faulty)?;
+        Ok(connection)
+    }
+
     /// Returns a connection that meets the call's requirements. Sends nothing of the call itself.
     async fn connect(
         &self,
@@ -348,18 +377,15 @@ impl Inner {
         let wanted = Wanted { address, database, level, follower };
         let slot = self.pool.slot(wanted, deadline).await;
         let mut slot = slot.map_err(AttemptError::Fail)?;
+        // If the database was renamed after an earlier attempt, a new one would not know the id.
+        let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
         let connection = match slot.take_idle() {
             Some(connection) => connection,
-            None => {
-                let dialling = Box::pin(self.dial(address, follower, deadline));
-                dialling.await.map_err(AttemptError::Again)?
-            }
+            None => Box::pin(self.open(address, follower, create, deadline)).await?,
         };
         let mut lent = slot.lend(connection);
         let faulty = |fault: Fault| classify_fault(Effect::Read, &fault);
         let connection = lent.get().map_err(faulty)?;
-        // If the database was renamed after an earlier attempt, a new one would not know the id.
-        let create = self.options.create && !call.once.is_some_and(RequestId::may_be_executed);
         let answer = connection.prepare_for(database, level, create, deadline).await;
         let failure = match answer.map_err(faulty)? {
             None if !connection.supports_version(call.version_min) => {
@@ -379,10 +405,7 @@ impl Inner {
                 }
             }
             None => return Ok(lent),
-            Some(Response::Failure { code, message }) => {
-                classify_failure(Effect::Read, code, &message)
-            }
-            Some(_) => AttemptError::Fail(unexpected("another answer to Open")),
+            Some(refusal) => classify_refusal(refusal),
         };
         lent.discard();
         Err(failure)

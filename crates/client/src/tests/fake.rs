@@ -9,7 +9,7 @@ use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -24,7 +24,7 @@ use crate::wire::{
     End, FrameDecoder, Handshake, Header, NodeInfo, Request, Response, RowsEncoder, Status, Value,
     ValueRef, code,
 };
-use crate::{Dial, Role, Stream};
+use crate::{ClusterId, Dial, Role, Stream};
 
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
@@ -66,6 +66,9 @@ struct Shared {
     /// Version of Quire's extension of the dqlite protocol that the server supports. With `None`
     /// the server refuses Hello, as dqlite does.
     extension: Mutex<Option<u64>>,
+    address: String,
+    node: u64,
+    cluster: Mutex<Option<ClusterId>>,
 }
 
 thread_local! {
@@ -152,7 +155,9 @@ impl Fake {
         F: FnOnce(Arc<Shared>) -> A,
         A: Future<Output = ()> + Send + 'static,
     {
-        let shared = Arc::new(Shared::default());
+        static NODES: AtomicU64 = AtomicU64::new(100);
+        let node = NODES.fetch_add(1, Ordering::Relaxed);
+        let shared = Arc::new(Shared { address: address.clone(), node, ..Shared::default() });
         *shared.leader.lock() = address.clone();
         *shared.cut.lock() = Some(tokio::sync::broadcast::channel(1).0);
         let task = tokio::spawn(accept(shared.clone()));
@@ -186,6 +191,12 @@ impl Fake {
     /// Makes the server support this version of Quire's extension of the dqlite protocol.
     pub(crate) fn extend_to(&self, version: u64) {
         *self.shared.extension.lock() = Some(version);
+    }
+
+    /// Makes the server tell that it belongs to this cluster.
+    pub(crate) fn join(&self, cluster: u64) {
+        self.extend_to(crate::wire::EXTENSION_VERSION);
+        *self.shared.cluster.lock() = ClusterId::new(cluster);
     }
 
     /// Queues the answer to one request of this type. Queued answers are used in order.
@@ -323,7 +334,11 @@ async fn serve(mut stream: Box<dyn Stream>, shared: &Shared) -> Option<()> {
 
 fn usual(shared: &Shared, request: &Request, statements: &mut u32) -> Reply {
     Reply::One(match request {
-        Request::Leader => Response::Node { id: 1, address: shared.leader.lock().as_str().into() },
+        Request::Leader => {
+            let leader = shared.leader.lock();
+            let id = if *leader == shared.address { shared.node } else { 1 };
+            Response::Node { id, address: leader.as_str().into() }
+        }
         Request::Open { .. } => Response::Db { id: 0 },
         Request::Prepare { .. } => {
             *statements += 1;
@@ -351,7 +366,9 @@ fn usual(shared: &Shared, request: &Request, statements: &mut u32) -> Reply {
             None => Response::failure(code::PARSE, code::UNKNOWN_REQUEST),
         },
         Request::Hello { .. } => match *shared.extension.lock() {
-            Some(version) => Response::HelloOk { version, node: 3 },
+            Some(version) => {
+                Response::HelloOk { version, node: shared.node, cluster: *shared.cluster.lock() }
+            }
             None => Response::failure(code::PARSE, code::UNKNOWN_REQUEST),
         },
         _ => Response::Empty,

@@ -4,6 +4,7 @@ mod calls;
 mod cluster;
 mod fake;
 mod frozen;
+mod identity;
 mod once;
 mod runtimes;
 mod transactions;
@@ -58,7 +59,7 @@ async fn a_follower_names_the_leader() {
     let result = client.database("db").execute("INSERT INTO t VALUES(?)", params![1]).await;
     assert_eq!(result, Ok(ExecResult { last_insert_id: 7, rows_affected: 1 }));
     assert_eq!(client.leader().await.unwrap().address, leader.address);
-    assert_eq!(follower.log(), []);
+    assert_eq!(follower.log(), [Request::Hello { version: EXTENSION_VERSION, flags: 0 }]);
     let rows = client.database("db").query("SELECT n", vec![]).await.unwrap();
     assert_eq!(rows, Rows::new(vec!["n".to_owned()], counted(1)));
     // One connection for the search, and one for all calls.
@@ -155,7 +156,7 @@ async fn errors_of_sqlite_are_told_at_once() {
     let error = db.query("SELECT * FROM t", vec![]).await.unwrap_err();
     assert_eq!(error.to_string(), "no such table: t");
     assert_eq!(error.fate(), Fate::Reject);
-    assert_eq!(fake.log().len(), 4, "with Hello and Open");
+    assert_eq!(fake.log().len(), 5, "with Open, and a Hello on each connection");
     assert_eq!(fake.accepted(), 2);
 }
 
@@ -472,14 +473,14 @@ async fn read_levels_are_asked_for_where_they_are_known() {
     let fake = Fake::tcp().await;
     let db = client(&[&fake]).database("db").read_level(ReadLevel::Lease);
     db.query("SELECT 1", vec![]).await.unwrap();
-    assert_eq!((fake.count(kind::HELLO), fake.count(kind::READ_LEVEL)), (1, 0), "done without");
+    assert_eq!((fake.count(kind::HELLO), fake.count(kind::READ_LEVEL)), (2, 0), "done without");
     db.query("SELECT 1", vec![]).await.unwrap();
-    assert_eq!(fake.count(kind::HELLO), 1);
+    assert_eq!(fake.count(kind::HELLO), 2, "one for the search, and one for all calls");
 
     fake.extend();
     let plain = client(&[&fake]);
     plain.database("db").query("SELECT 1", vec![]).await.unwrap();
-    assert_eq!((fake.count(kind::HELLO), fake.count(kind::READ_LEVEL)), (2, 0), "the default");
+    assert_eq!((fake.count(kind::HELLO), fake.count(kind::READ_LEVEL)), (4, 0), "the default");
 
     let member = plain.at(&fake.address).unwrap();
     fake.follow("127.0.0.1:1");

@@ -41,6 +41,12 @@ pub trait Dial: Send + Sync {
         false
     }
 
+    /// Returns true if nobody can read a connection on its way. Otherwise the client first asks
+    /// whether the node takes plain text, before it sends a token.
+    fn is_encrypted(&self) -> bool {
+        false
+    }
+
     /// Returns true if another program passes the connections on. It may know addresses of any form.
     /// And it may close a new connection, because its own next step has failed.
     fn has_relay(&self) -> bool {

@@ -28,6 +28,7 @@ use super::background::callers_runtime;
 use super::leader::Leaders;
 use super::leader::frozen::{FROZEN, unless_frozen};
 use super::polling::Polling;
+use super::vote::ClusterId;
 use crate::metrics::{Counters, OpenMark};
 use crate::retry::attempt::Fault;
 use crate::retry::request_id::Sending;
@@ -37,15 +38,21 @@ use crate::wire::{
     code,
 };
 use crate::{Options, Outcome};
-use quire_base::{Freshness, limits};
+use quire_base::{Freshness, limits, phrases};
 
 /// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Extension {
-    NotAsked,
     Absent,
     /// The server knows this version of Quire's own requests.
     Present(u64),
+}
+
+/// What a server says about itself in its answer to Hello. A dqlite server says nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) node: Option<u64>,
+    pub(crate) cluster: Option<ClusterId>,
 }
 
 #[derive(Clone, Debug)]
@@ -81,6 +88,8 @@ pub(crate) struct Connection {
     create: bool,
     database: Option<(String, u32)>,
     extension: Extension,
+    identity: Identity,
+    has_shown_token: bool,
     level: Option<Freshness>,
     /// Prepared statements, least recently used first.
     statements: VecDeque<Prepared>,
@@ -142,46 +151,6 @@ pub(crate) async fn dial_deadline(options: &Options, address: &str, deadline: In
     }
 }
 
-/// Connects to an address. Also returns the bytes that must be sent before the first request.
-pub(crate) async fn open_stream(
-    options: &Options,
-    address: &str,
-    deadline: Instant,
-) -> Result<(Box<dyn Stream>, BytesMut), Outcome> {
-    let began = Instant::now();
-    let open = async {
-        let mut stream = options.dial.dial(address).await?;
-        let mut unsent = BytesMut::from(&Handshake::Current.bytes()[..]);
-        if let Some(token) = &options.token {
-            send_token(&mut *stream, unsent.split(), token).await?;
-        }
-        Ok::<_, io::Error>((stream, unsent))
-    };
-    match timeout_at(deadline, open).await {
-        Ok(Ok(opened)) => Ok(opened),
-        Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Err(Outcome::Refused),
-        Ok(Err(error)) => Err(Outcome::Unreachable(error.to_string())),
-        Err(_) => Err(Outcome::TimedOut(deadline.saturating_duration_since(began))),
-    }
-}
-
-/// Sends `out` and the token. Fails if the server knows no tokens.
-async fn send_token(stream: &mut dyn Stream, mut out: BytesMut, token: &str) -> io::Result<()> {
-    // A token is ASCII. Its file may add a byte order mark and a line end.
-    let token = token.trim_matches(|c: char| !c.is_ascii_graphic());
-    Request::Auth { token: token.into() }.encode(&mut out).map_err(io::Error::other)?;
-    stream.write_all(&out).await?;
-    stream.flush().await?;
-    let mut expected = BytesMut::new();
-    Response::Empty.encode(&mut expected).map_err(io::Error::other)?;
-    let mut answer = vec![0; expected.len()];
-    stream.read_exact(&mut answer).await?;
-    match answer == expected {
-        true => Ok(()),
-        false => Err(io::Error::other("the server knows no tokens: it runs an earlier version")),
-    }
-}
-
 impl Connection {
     /// Connects to an address. The handshake is sent together with the first request.
     pub(crate) async fn dial(
@@ -191,7 +160,15 @@ impl Connection {
         counters: &Counters,
         deadline: Instant,
     ) -> Result<Box<Connection>, Outcome> {
-        let (stream, out) = open_stream(options, address, deadline).await?;
+        let began = Instant::now();
+        let stream = match timeout_at(deadline, options.dial.dial(address)).await {
+            Ok(Ok(stream)) => stream,
+            Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                return Err(Outcome::Refused);
+            }
+            Ok(Err(error)) => return Err(Outcome::Unreachable(error.to_string())),
+            Err(_) => return Err(Outcome::TimedOut(deadline.saturating_duration_since(began))),
+        };
         static DIALLED: AtomicU64 = AtomicU64::new(0);
         Ok(Box::new(Connection {
             number: DIALLED.fetch_add(1, Ordering::Relaxed),
@@ -199,7 +176,7 @@ impl Connection {
             runtime: callers_runtime().ok(),
             stream,
             decoder: FrameDecoder::new(limits::FRAME_BYTES_MAX),
-            out,
+            out: BytesMut::from(&Handshake::Current.bytes()[..]),
             pending_answers: 0,
             interruptible: false,
             answer_overdue: false,
@@ -208,7 +185,9 @@ impl Connection {
             follower,
             create: true,
             database: None,
-            extension: Extension::NotAsked,
+            extension: Extension::Absent,
+            identity: Identity::default(),
+            has_shown_token: false,
             level: None,
             statements: VecDeque::new(),
             last_answer_at: Instant::now(),
@@ -225,6 +204,15 @@ impl Connection {
 
     pub(crate) fn address(&self) -> &Arc<str> {
         &self.address
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        self.identity
+    }
+
+    /// Returns the stream, for an answer that is no frame of the usual size.
+    pub(crate) fn into_stream(self) -> Box<dyn Stream> {
+        self.stream
     }
 
     pub(crate) fn runtime(&self) -> Option<runtime::Id> {
@@ -444,7 +432,54 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends Hello, sets the read level and opens the database. Skips steps that are already done.
+    /// Sends Hello, the first request of each connection. Without it, the server would cut each text
+    /// value in a row at its first NUL. Returns the server's answer if that is a refusal.
+    pub(crate) async fn greet(
+        &mut self,
+        create: bool,
+        deadline: Instant,
+    ) -> Result<Option<Response>, Fault> {
+        self.create = create;
+        match self.request(&self.hello(), deadline).await? {
+            Response::HelloOk { version, node, cluster } => {
+                self.extension = Extension::Present(version);
+                self.identity = Identity { node: Some(node), cluster };
+            }
+            Response::Failure { code: code::PARSE, .. } => {}
+            other => return Ok(Some(other)),
+        }
+        Ok(None)
+    }
+
+    /// Sends the token, unless that is done. A node that refuses plain text does not get it, and
+    /// names the cause at the next request.
+    pub(crate) async fn show_token(
+        &mut self,
+        options: &Options,
+        deadline: Instant,
+    ) -> Result<(), Fault> {
+        let Some(token) = options.token.as_ref().filter(|_| !self.has_shown_token) else {
+            return Ok(());
+        };
+        if !options.dial.is_encrypted()
+            && let Response::Failure { message, .. } =
+                self.request(&Request::Describe { format: 0 }, deadline).await?
+            && message.to_string().contains(phrases::PLAIN_TEXT)
+        {
+            return Ok(());
+        }
+        // A token is ASCII. Its file may add a byte order mark and a line end.
+        let token = token.trim_matches(|c: char| !c.is_ascii_graphic());
+        if self.request(&Request::Auth { token: token.into() }, deadline).await? != Response::Empty
+        {
+            let why = "the server knows no tokens: it runs an earlier version";
+            return Err(Fault::NotSent(why.to_owned()));
+        }
+        self.has_shown_token = true;
+        Ok(())
+    }
+
+    /// Sets the read level and opens the database. Skips steps that are already done.
     /// Returns the server's answer if the server refuses a step.
     pub(crate) async fn prepare_for(
         &mut self,
@@ -453,18 +488,11 @@ impl Connection {
         create: bool,
         deadline: Instant,
     ) -> Result<Option<Response>, Fault> {
-        let is_changed = self.database.is_none() && self.create != create;
-        if is_changed {
-            self.create = create;
-        }
-        // Send Hello even if the call needs no extension. Without Hello, the server would cut each
-        // text value in a row at its first NUL.
-        if self.extension == Extension::NotAsked || is_changed {
-            self.extension = match self.request(&self.hello(), deadline).await? {
-                Response::HelloOk { version, .. } => Extension::Present(version),
-                Response::Failure { code: code::PARSE, .. } => Extension::Absent,
-                other => return Ok(Some(other)),
-            };
+        if self.database.is_none()
+            && self.create != create
+            && let Some(refusal) = self.greet(create, deadline).await?
+        {
+            return Ok(Some(refusal));
         }
         // No request takes a level back. So after one, a call without a level gets the strictest.
         let level = level.or(self.level.map(|_| Freshness::default()));

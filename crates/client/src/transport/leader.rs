@@ -2,6 +2,9 @@
 //! node names a leader, the search asks that address, too. The search repeats with growing pauses
 //! until a node says that it leads.
 //!
+//! Each round begins with a [vote](super::vote) of the given addresses on the client's cluster. The
+//! search believes only the nodes of that cluster.
+//!
 //! All callers share one search, and each waits until its own deadline. The search ends when it
 //! finds a leader, or after [`Options::call_timeout`](crate::Options).
 //!
@@ -14,6 +17,7 @@
 //! [`PROBES_MAX`] addresses at a time.
 
 pub(crate) mod frozen;
+mod identity;
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -23,15 +27,18 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt, Shared};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
 use tracing::Instrument as _;
 
 use super::background::Background;
 use super::connection::Connection;
 use super::members::Members;
+use super::vote::{ClusterId, Verdict, Vote};
 use crate::metrics::Counters;
+use crate::retry::attempt::Fault;
 use crate::wire::{Request, Response};
-use crate::{DriverError, Options, Outcome, ServerStore};
+use crate::{DriverError, Options, Outcome, Server, ServerStore};
 use frozen::Checks;
 use quire_base::Randomness;
 
@@ -42,9 +49,20 @@ const REPEATS_MAX: usize = 16;
 
 type Search = Shared<BoxFuture<'static, Option<Arc<str>>>>;
 
+/// A leader's address, and a connection to it.
+type Found = (Arc<str>, Box<Connection>);
+
+/// Source of the addresses that define a client's cluster.
+pub(crate) enum Given {
+    Fixed(Vec<Server>),
+    Stored(Arc<dyn ServerStore>),
+}
+
 pub(crate) struct Leaders {
     options: Arc<Options>,
-    store: Arc<dyn ServerStore>,
+    given: Given,
+    /// Result of the last vote. `None` until a node has answered.
+    cluster: watch::Sender<Option<Option<ClusterId>>>,
     counters: Arc<Counters>,
     background: Arc<Background>,
     state: Mutex<State>,
@@ -117,6 +135,19 @@ enum Probe {
     Fails(Outcome),
 }
 
+impl Probe {
+    fn connection(&self) -> Option<&Connection> {
+        match self {
+            Probe::Leads(it) | Probe::Names(_, it) | Probe::KnowsNone(it) => Some(it),
+            Probe::Fails(_) => None,
+        }
+    }
+
+    fn cluster(&self) -> Option<ClusterId> {
+        self.connection()?.identity().cluster
+    }
+}
+
 /// Servers that answered and do not lead. They may know why there is no leader.
 type NonLeaders = Vec<(Arc<str>, Box<Connection>)>;
 
@@ -127,14 +158,14 @@ type Question = (Arc<str>, bool, Option<Box<Connection>>);
 
 impl Leaders {
     pub(crate) fn new(
-        store: Arc<dyn ServerStore>,
+        given: Given,
         options: Arc<Options>,
         counters: Arc<Counters>,
         background: Arc<Background>,
     ) -> Leaders {
         let (refreshing, closed) = (AtomicBool::new(false), AtomicBool::new(false));
-        let state = Mutex::default();
-        Leaders { options, store, counters, background, state, refreshing, closed }
+        let (state, cluster) = (Mutex::default(), watch::Sender::new(None));
+        Leaders { options, given, cluster, counters, background, state, refreshing, closed }
     }
 
     /// Returns the leader's address. Searches for it if it is not known.
@@ -158,7 +189,8 @@ impl Leaders {
                 Ok(None) => self.forget(&search),
                 Err(_) => return Err(self.no_leader()),
             }
-            if !backoff.wait(deadline).await {
+            let is_tied = self.state.lock().members.is_tied();
+            if is_tied || !backoff.wait(deadline).await {
                 return Err(self.no_leader());
             }
         }
@@ -202,6 +234,7 @@ impl Leaders {
         if self.state.lock().members.is_empty() {
             self.load(deadline).await;
         }
+        self.wait_for_cluster(deadline).await.then_some(())?;
         let mut state = self.state.lock();
         if !state.members.is_confirmed() && state.current.is_none() {
             // The list of members has not come from a server yet. Start a search, which gets that
@@ -255,24 +288,31 @@ impl Leaders {
         async move { task?.await.ok().flatten() }.boxed().shared()
     }
 
-    /// Searches among all addresses except `without`.
-    async fn search(
-        &self,
-        without: Option<&Arc<str>>,
-        deadline: Instant,
-    ) -> Option<(Arc<str>, Box<Connection>)> {
+    /// Searches among all addresses except `without`. Ends at once if they disagree on the cluster.
+    async fn search(&self, without: Option<&Arc<str>>, deadline: Instant) -> Option<Found> {
         let mut backoff = Backoff::in_search(&self.options);
         while !self.closed.load(Ordering::Acquire) {
             let mut bystanders = Vec::new();
             self.load(deadline).await;
-            let phases = self.state.lock().members.candidates();
-            for addresses in phases {
-                let found = self.ask(addresses, without, deadline, &mut bystanders).await;
-                if found.is_some() {
-                    return found;
+            let (given, [known, first]) = {
+                let mut state = self.state.lock();
+                state.members.note_tie(None);
+                (state.members.given(), state.members.candidates())
+            };
+            let mut found = self.ask(&known, &given, without, deadline, &mut bystanders).await;
+            if let Ok(None) = found {
+                // The store's first list decides only if no member of its present one answers.
+                let voters = if bystanders.is_empty() { &first[..] } else { &[] };
+                found = self.ask(&first, voters, without, deadline, &mut bystanders).await;
+            }
+            match found {
+                Ok(None) => self.ask_why(bystanders, deadline).await,
+                Ok(found) => return found,
+                Err(tie) => {
+                    self.state.lock().members.note_tie(Some(tie));
+                    return None;
                 }
             }
-            self.ask_why(bystanders, deadline).await;
             if !backoff.wait(deadline).await {
                 return None;
             }
@@ -281,25 +321,35 @@ impl Leaders {
     }
 
     async fn load(&self, deadline: Instant) {
-        match timeout_at(deadline, self.store.get()).await {
+        let store = match &self.given {
+            Given::Fixed(servers) => return self.state.lock().members.load(servers.clone()),
+            Given::Stored(store) => store,
+        };
+        match timeout_at(deadline, store.get()).await {
             Ok(Ok(servers)) => self.state.lock().members.load(servers),
             Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be read"),
             Err(_) => tracing::warn!("the list of servers was not read in time"),
         }
     }
 
-    /// Asks addresses, and the leaders that they name, until one leads.
+    /// Asks addresses, and the leaders that they name, until one leads the cluster of `voters`.
+    /// The error says that those disagree.
     async fn ask(
         &self,
-        addresses: Vec<String>,
+        addresses: &[String],
+        voters: &[String],
         without: Option<&Arc<str>>,
         deadline: Instant,
         bystanders: &mut NonLeaders,
-    ) -> Option<(Arc<str>, Box<Connection>)> {
+    ) -> Result<Option<Found>, String> {
         let mut asked: HashSet<String> = without.iter().map(|it| it.to_string()).collect();
-        let addresses = addresses.into_iter().filter(|address| asked.insert(address.clone()));
-        let mut queue: VecDeque<Question> = addresses.map(|to| (to.into(), true, None)).collect();
-        let (mut probes, mut repeats) = (FuturesUnordered::new(), 0);
+        let mut voters: HashSet<&str> =
+            voters.iter().filter(|it| !asked.contains(*it)).map(String::as_str).collect();
+        let addresses = addresses.iter().filter(|address| asked.insert(address.to_string()));
+        let mut queue: VecDeque<Question> =
+            addresses.map(|to| (to[..].into(), true, None)).collect();
+        let mut vote = Vote::new(voters.len(), self.cluster());
+        let (mut probes, mut unjudged, mut repeats) = (FuturesUnordered::new(), Vec::new(), 0);
         loop {
             while probes.len() < PROBES_MAX
                 && let Some((address, follow, connection)) = queue.pop_front()
@@ -309,38 +359,95 @@ impl Leaders {
                     (address, follow, probe)
                 });
             }
-            let next = match repeats < REPEATS_MAX {
-                true => timeout(self.options.probe_timeout / 8, probes.next()).await,
-                false => Ok(probes.next().await),
+            let repeat_at = Instant::now() + self.options.probe_timeout / 8;
+            let repeat_at = (repeats < REPEATS_MAX).then_some(repeat_at);
+            let due = match vote.verdict() {
+                Verdict::Open(until) => until.into_iter().chain(repeat_at).min(),
+                // The wait has ended since the answers were judged.
+                _ if !unjudged.is_empty() => Some(Instant::now()),
+                _ => repeat_at,
             };
-            // The silent address may be a frozen leader, and the others may have replaced it.
-            let Ok(next) = next else {
-                queue.extend(bystanders.drain(..).map(|(to, open)| (to, true, Some(open))));
-                repeats += 1;
-                continue;
+            let next = match due {
+                Some(due) => timeout_at(due, probes.next()).await,
+                None => Ok(probes.next().await),
             };
-            let (address, follow, probe) = next?;
-            let (outcome, connection) = match probe {
-                Probe::Leads(connection) => return Some((address, connection)),
-                Probe::Names(named, connection) => {
-                    self.counters.redirects.add();
-                    if follow && asked.insert(named.clone()) {
-                        queue.push_front((named.as_str().into(), false, None));
+            match next {
+                Ok(None) => return Ok(None),
+                Ok(Some((address, follow, probe))) => {
+                    if probe.connection().is_some() {
+                        vote.hear();
                     }
-                    // The next round of the search asks `named`, even if this round does not.
-                    self.state.lock().members.hint(&named);
-                    (Outcome::NamedLeader(named), Some(connection))
+                    // The end of the search must not pass for the failure of a slow majority.
+                    if Instant::now() < deadline && voters.remove(&*address) {
+                        vote.cast(&address, probe.cluster());
+                    }
+                    unjudged.push((address, follow, probe));
                 }
-                Probe::KnowsNone(connection) => (Outcome::KnowsNoLeader, Some(connection)),
-                Probe::Fails(outcome) => (outcome, None),
+                // The silent address may be a frozen leader, and the others may have replaced it.
+                Err(_) if due == repeat_at => {
+                    queue.extend(bystanders.drain(..).map(|(to, open)| (to, true, Some(open))));
+                    repeats += 1;
+                }
+                Err(_) => {}
+            }
+
+            let is_open = match vote.verdict() {
+                Verdict::Tied(why) => return Err(why),
+                Verdict::Chosen(cluster) if vote.has_heard() => {
+                    self.cluster.send_replace(Some(cluster));
+                    false
+                }
+                _ => true,
             };
-            self.state.lock().members.note(&address, outcome);
-            if let Some(connection) = connection
-                && bystanders.len() < PROBES_MAX
-            {
-                bystanders.push((address, connection));
+            let is_due = |(.., probe): &mut (_, _, Probe)| !is_open || probe.cluster().is_none();
+            for (address, follow, probe) in unjudged.extract_if(.., is_due) {
+                let (outcome, connection) = match self.believe(&address, probe) {
+                    Probe::Leads(connection) => {
+                        let cluster = connection.identity().cluster.or(self.cluster());
+                        self.cluster.send_replace(Some(cluster));
+                        return Ok(Some((address, connection)));
+                    }
+                    Probe::Names(named, connection) => {
+                        self.counters.redirects.add();
+                        if follow && asked.insert(named.clone()) {
+                            queue.push_front((named.as_str().into(), false, None));
+                        }
+                        // The next round of the search asks `named`, even if this round does not.
+                        self.state.lock().members.hint(&named);
+                        (Outcome::NamedLeader(named), Some(connection))
+                    }
+                    Probe::KnowsNone(connection) => (Outcome::KnowsNoLeader, Some(connection)),
+                    Probe::Fails(outcome) => (outcome, None),
+                };
+                self.state.lock().members.note(&address, outcome);
+                if let Some(connection) = connection
+                    && bystanders.len() < PROBES_MAX
+                {
+                    bystanders.push((address, connection));
+                }
             }
         }
+    }
+
+    /// Turns the answer of a node of another cluster into a failure.
+    fn believe(&self, address: &str, probe: Probe) -> Probe {
+        match probe.connection().map(Connection::identity) {
+            Some(identity) if !self.is_ours(identity) => return Probe::Fails(identity::stranger()),
+            Some(identity) => self.state.lock().members.note_node(address, identity.node),
+            None => {}
+        }
+        probe
+    }
+
+    /// Sends a request that needs the token.
+    async fn request(
+        &self,
+        connection: &mut Connection,
+        request: &Request,
+        deadline: Instant,
+    ) -> Result<Response, Fault> {
+        connection.show_token(&self.options, deadline).await?;
+        connection.request(request, deadline).await
     }
 
     /// Asks each server in `bystanders` why there is no leader, for the client's error message. A
@@ -349,7 +456,7 @@ impl Leaders {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
             if let Ok(Response::StatusOk(status)) =
-                connection.request(&Request::Status, answered).await
+                self.request(&mut connection, &Request::Status, answered).await
             {
                 self.state.lock().members.note_status(&address, status);
             }
@@ -364,6 +471,7 @@ impl Leaders {
         deadline: Instant,
     ) -> Probe {
         let dialled = deadline.min(Instant::now() + self.options.dial_timeout);
+        let is_new = open.is_none();
         let connection = match open {
             Some(connection) => Ok(connection),
             None => Connection::dial(&self.options, address, false, &self.counters, dialled).await,
@@ -374,10 +482,18 @@ impl Leaders {
         };
         let now = Instant::now();
         let answered = deadline.min(now + self.options.probe_timeout);
-        match connection.request(&Request::Leader, answered).await {
-            Ok(Response::Node { address: named, .. }) => match named.as_str() {
+        let answer = async {
+            if is_new && let Some(refusal) = connection.greet(true, answered).await? {
+                return Ok(refusal);
+            }
+            connection.request(&Request::Leader, answered).await
+        };
+        let (answer, node) = (answer.await, connection.identity().node);
+        match answer {
+            Ok(Response::Node { id, address: named }) => match named.as_str() {
                 Some("") => Probe::KnowsNone(connection),
-                Some(named) if *named == **address => {
+                // The leader may have another name for itself than this client has for it.
+                Some(named) if node.map_or(*named == **address, |node| node == id) => {
                     self.verify(address, connection, answered).await
                 }
                 Some(named) if super::address::check_for(&*self.options.dial, named).is_ok() => {
@@ -404,10 +520,10 @@ impl Leaders {
         mut connection: Box<Connection>,
         answered: Instant,
     ) -> Probe {
-        if !self.state.lock().members.has_refused(address) {
+        if !self.is_ours(connection.identity()) || !self.state.lock().members.has_refused(address) {
             return Probe::Leads(connection);
         }
-        match connection.request(&Request::Status, answered).await {
+        match self.request(&mut connection, &Request::Status, answered).await {
             Ok(Response::StatusOk(status)) if !status.why.as_bytes().is_empty() => {
                 self.state.lock().members.note_status(address, status);
                 Probe::KnowsNone(connection)
@@ -429,11 +545,9 @@ impl Leaders {
         }
         let (leaders, leader) = (self.clone(), leader.clone());
         self.background.spawn(async move {
-            let dialled = Instant::now() + leaders.options.dial_timeout;
-            let dialled =
-                Connection::dial(&leaders.options, &leader, false, &leaders.counters, dialled)
-                    .await;
-            if let Ok(connection) = dialled {
+            if let Ok(connection) = leaders.greet(&leader).await
+                && leaders.is_ours(connection.identity())
+            {
                 leaders.refresh(connection);
             }
         });
@@ -448,21 +562,25 @@ impl Leaders {
         background.spawn(async move {
             let _alone = alone;
             let answered = Instant::now() + self.options.probe_timeout;
-            let answer = connection.request(&Request::Cluster { format: 1 }, answered).await;
+            let answer =
+                self.request(&mut connection, &Request::Cluster { format: 1 }, answered).await;
+            let (leader, address) = (connection.identity(), connection.address().clone());
             drop(connection);
             if let Ok(Response::Nodes { nodes }) = answer {
                 self.counters.refreshes.add();
                 let changed = self.state.lock().members.confirm(&nodes);
-                if let Some(servers) = changed {
-                    self.keep(servers).await;
+                if let (Some(servers), Given::Stored(store)) = (changed, &self.given)
+                    && self.lead_to(&servers, leader, &address).await
+                {
+                    self.keep(&**store, servers).await;
                 }
             }
         });
     }
 
-    async fn keep(&self, servers: Vec<crate::store::Server>) {
+    async fn keep(&self, store: &dyn ServerStore, servers: Vec<Server>) {
         let deadline = Instant::now() + self.options.call_timeout;
-        match timeout_at(deadline, self.store.set(servers.clone())).await {
+        match timeout_at(deadline, store.set(servers.clone())).await {
             Ok(Ok(())) => self.state.lock().members.note_stored(servers),
             Ok(Err(error)) => tracing::warn!(%error, "the list of servers cannot be written"),
             Err(_) => tracing::warn!("the list of servers was not written in time"),

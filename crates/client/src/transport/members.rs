@@ -1,11 +1,11 @@
 //! The servers that a client knows, in the order in which a search for the leader asks them. Also
 //! keeps the last result of asking each server.
 //!
-//! Addresses come from the client's saved list (the *store*), from the leader's list of members,
-//! and from nodes that name a leader. The leader's list replaces the saved list. The client also
-//! keeps the first list that it read from the store, and asks those addresses when no known member
-//! leads. They are worth asking, because one may be a DNS name that always resolves to current
-//! members.
+//! Addresses come from the program or its saved list (the *store*), from the leader's list of
+//! members, and from nodes that name a leader. Only the first kind is *given*, and has a
+//! [vote](super::vote). The leader's list replaces the saved list. The client also keeps the first
+//! list that it read from the store, and asks those addresses when no known member leads. They are
+//! worth asking, because one may be a DNS name that always resolves to current members.
 //!
 //! *Invariant*: the client keeps at most [`SERVERS_MAX`] known servers, at most that many addresses
 //! of the first list, and at most [`HINTS_MAX`] addresses that nodes named.
@@ -29,7 +29,7 @@ const AVOIDED_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct Members {
-    /// Content of the store when it was last read or written.
+    /// The given addresses: the program's, or the store's when it was last read or written.
     stored: Vec<Server>,
     /// The current members: voters first, then stand-bys, then spares.
     known: Vec<Server>,
@@ -41,6 +41,10 @@ pub(crate) struct Members {
     hints: Vec<String>,
     /// Last result of each address.
     attempts: Vec<Attempt>,
+    /// The node that last answered a search at each address.
+    nodes: HashMap<String, u64>,
+    /// The message for the user, while the given addresses disagree on the cluster.
+    tie: Option<String>,
     /// Reports of nodes that know no leader, by address.
     status_reports: Vec<(String, Status)>,
     /// Members on which a read failed, each with the time until which it gets no reads.
@@ -96,18 +100,43 @@ impl Members {
         self.stored = servers;
     }
 
+    pub(super) fn given(&self) -> Vec<String> {
+        self.stored.iter().map(|server| server.address.clone()).collect()
+    }
+
     /// Returns two lists of addresses. A search asks the second only if the first yields no leader.
     pub(super) fn candidates(&self) -> [Vec<String>; 2] {
-        let mut known: Vec<String> =
-            self.known.iter().map(|server| server.address.clone()).collect();
-        for hint in &self.hints {
-            if !known.contains(hint) {
-                known.push(hint.clone());
+        let mut known = self.given();
+        for address in self.known.iter().map(|server| &server.address).chain(&self.hints) {
+            if !known.contains(address) {
+                known.push(address.clone());
             }
         }
         let first = self.first.iter().filter(|address| !known.contains(address)).cloned();
         let first = first.collect();
         [known, first]
+    }
+
+    /// Notes which node of the client's cluster has answered at `address`.
+    pub(super) fn note_node(&mut self, address: &str, node: Option<u64>) {
+        if self.nodes.len() >= 2 * SERVERS_MAX {
+            self.nodes.clear();
+        }
+        self.nodes.remove(address);
+        self.nodes.extend(node.map(|node| (address.to_owned(), node)));
+    }
+
+    pub(super) fn node_at(&self, address: &str) -> Option<u64> {
+        self.nodes.get(address).copied()
+    }
+
+    /// Notes why a round of the search could choose no cluster, or that it could.
+    pub(super) fn note_tie(&mut self, tie: Option<String>) {
+        self.tie = tie;
+    }
+
+    pub(super) fn is_tied(&self) -> bool {
+        self.tie.is_some()
     }
 
     pub(crate) fn note(&mut self, address: &str, outcome: Outcome) {
@@ -162,17 +191,25 @@ impl Members {
     /// Makes the error for a caller that found no leader in time.
     pub(crate) fn no_leader(&self) -> DriverError {
         let voters = self.voters();
-        let asked = |address: String| {
-            let attempt = self.attempts.iter().find(|attempt| attempt.address == address);
-            let voice = match attempt {
-                Some(attempt) => attempt.outcome.voice(),
+        if let Some(why) = self.tie.clone().or_else(|| self.why_out_of_reach(&voters)) {
+            return DriverError::NoLeader { why, attempts: self.attempts.clone() };
+        }
+        let asked = |(id, address): (u64, String)| {
+            let answers = |it: &Attempt| it.outcome.voice() == Reachability::Answers;
+            let is_its = |it: &Attempt| self.node_at(&it.address) == Some(id);
+            let voice = match self.outcome_of(&address) {
+                _ if self.attempts.iter().any(|it| is_its(it) && answers(it)) => {
+                    Reachability::Answers
+                }
+                Some(outcome) => outcome.voice(),
                 None => Reachability::Silent("was not asked".to_owned()),
             };
             (address, voice)
         };
         let known = !voters.is_empty();
-        let addresses = if known { voters } else { self.candidates().concat() };
-        let asked: Vec<(String, Reachability)> = addresses.into_iter().map(asked).collect();
+        let unknown = || self.candidates().concat().into_iter().map(|address| (0, address));
+        let members = if known { voters } else { unknown().collect() };
+        let asked: Vec<(String, Reachability)> = members.into_iter().map(asked).collect();
         let mut why = quorum::no_leader(&asked, known);
         let answering = asked.iter().filter(|(_, voice)| *voice == Reachability::Answers).count();
         // If too few voters answer, `why` already gives the cause. If a majority answers, or the
@@ -190,18 +227,39 @@ impl Members {
         DriverError::NoLeader { why, attempts: self.attempts.clone() }
     }
 
-    /// Returns the addresses of the voters. They come from `known` if that list is confirmed, else
-    /// from the newest status report. Without either, the result is empty.
-    fn voters(&self) -> Vec<String> {
+    fn outcome_of(&self, address: &str) -> Option<&Outcome> {
+        self.attempts.iter().find(|attempt| attempt.address == address).map(|it| &it.outcome)
+    }
+
+    /// Explains that a node names a leader, but no voter answers at its listed address.
+    fn why_out_of_reach(&self, voters: &[(u64, String)]) -> Option<String> {
+        let is_silent = |it: &&Outcome| it.voice() != Reachability::Answers;
+        let failure = |address: &str| self.outcome_of(address).filter(is_silent);
+        if voters.is_empty() || !voters.iter().all(|(_, address)| failure(address).is_some()) {
+            return None;
+        }
+        self.attempts.iter().find_map(|Attempt { address, outcome }| {
+            let Outcome::NamedLeader(leader) = outcome else { return None };
+            Some(format!(
+                "{address} names the leader {leader}, which {}: give an address for each member, \
+                 or start the members with --advertise",
+                failure(leader)?
+            ))
+        })
+    }
+
+    /// Returns the ids and addresses of the voters. They come from `known` if that list is
+    /// confirmed, else from the newest status report. Without either, the result is empty.
+    fn voters(&self) -> Vec<(u64, String)> {
         if self.confirmed {
             let voters = self.known.iter().filter(|server| server.role == Role::Voter);
-            return voters.map(|server| server.address.clone()).collect();
+            return voters.map(|server| (server.id, server.address.clone())).collect();
         }
         // The report with the highest term is the newest.
         let latest = self.status_reports.iter().max_by_key(|(_, status)| status.term);
         let members = latest.map(|(_, status)| status.members.as_slice()).unwrap_or_default();
         let voters = members.iter().filter(|member| member.role == Role::Voter.code());
-        voters.map(|member| member.address.to_string()).collect()
+        voters.map(|member| (member.id, member.address.to_string())).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -11,3 +11,4 @@ pub(crate) mod pool;
 pub(crate) mod spread;
 #[cfg(feature = "tls")]
 pub(crate) mod tls;
+pub(crate) mod vote;

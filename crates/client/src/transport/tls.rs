@@ -91,6 +91,10 @@ impl Dial for TlsDial {
     fn learn_name<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         PlainDial.learn_name(address)
     }
+
+    fn is_encrypted(&self) -> bool {
+        true
+    }
 }
 
 /// Ends like a plain stream if the server dies without closing TLS. Each answer carries its

@@ -100,6 +100,10 @@ impl Handshake {
     }
 }
 
+/// Header of HTTP with the public id of a cluster. The answers to probes have it. A node of another
+/// cluster refuses a request that has it.
+pub const CLUSTER_HEADER: &str = "quire-cluster";
+
 /// Extension version of this build: the version of Quire's own requests (types from 128 on). The
 /// client announces it in the request Hello.
 pub const EXTENSION_VERSION: u64 = 5;

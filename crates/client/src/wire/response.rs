@@ -6,6 +6,8 @@
 //!
 //! *Invariant*: the body of a Failure is its code and then its text.
 
+use std::num::NonZeroU64;
+
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::databases::{DatabaseVersion, ScheduleStatus, put_schedules, read_schedules};
@@ -256,6 +258,8 @@ pub enum Response {
         version: u64,
         /// Node that answers.
         node: u64,
+        /// Public id of its cluster. `None` before it has one, and up to Quire 0.17.
+        cluster: Option<NonZeroU64>,
     },
     /// Answer to Digest.
     DigestOk(Digest),
@@ -393,6 +397,7 @@ impl Response {
             kind::HELLO_OK => Response::HelloOk {
                 version: reader.u64("a version")?,
                 node: reader.u64("a node id")?,
+                cluster: reader.peek().and_then(NonZeroU64::new),
             },
             kind::DIGEST_OK => Response::DigestOk(read_digest(reader)?),
             kind::DATABASES_OK => Response::DatabasesOk { names: read_names(reader)? },
@@ -449,10 +454,14 @@ impl Response {
             Response::Rows(body) => out.put_slice(body),
             Response::Empty => out.put_u64_le(0),
             Response::Files { files } => put_files(out, files),
-            Response::Metadata { failure_domain: a, weight: b }
-            | Response::HelloOk { version: a, node: b } => {
-                out.put_u64_le(*a);
-                out.put_u64_le(*b);
+            Response::Metadata { failure_domain, weight } => {
+                out.put_u64_le(*failure_domain);
+                out.put_u64_le(*weight);
+            }
+            Response::HelloOk { version, node, cluster } => {
+                out.put_u64_le(*version);
+                out.put_u64_le(*node);
+                cluster.iter().for_each(|cluster| out.put_u64_le(cluster.get()));
             }
             Response::DigestOk(digest) => put_digest(out, digest),
             Response::DatabasesOk { names } => {

@@ -635,7 +635,9 @@ fn response() -> impl Strategy<Value = (Response, Dialect)> {
         prop::collection::vec(file(), 0..4).prop_map(|files| Response::Files { files }),
         (number(), number())
             .prop_map(|(failure_domain, weight)| Response::Metadata { failure_domain, weight }),
-        (number(), number()).prop_map(|(version, node)| Response::HelloOk { version, node }),
+        (number(), number(), number()).prop_map(|(version, node, cluster)| {
+            Response::HelloOk { version, node, cluster: std::num::NonZeroU64::new(cluster) }
+        }),
         any::<[u64; 8]>().prop_map(
             |[member, database, version, log_index, low, high, pages, state]| {
                 let digest = [low, high];

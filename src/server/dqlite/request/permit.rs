@@ -17,6 +17,8 @@ enum RequestNeed<'a> {
     Nothing,
     /// A role on the open database. The session checks each statement against that role.
     OpenDatabase,
+    /// Any role. A client sends this request before its token, to learn if plain text is allowed.
+    MayLackToken,
     Looks(Need<'a>),
     Acts(Operation<'a>),
 }
@@ -53,11 +55,10 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         | Request::Batch { .. }
         | Request::Outcome { .. }
         | Request::Watch { .. } => OpenDatabase,
-        Request::Cluster { .. }
-        | Request::Describe { .. }
-        | Request::Status
-        | Request::Schema
-        | Request::Databases => Looks(Need::AnyRole),
+        Request::Describe { .. } => RequestNeed::MayLackToken,
+        Request::Cluster { .. } | Request::Status | Request::Schema | Request::Databases => {
+            Looks(Need::AnyRole)
+        }
         Request::Digest { database, flags: 0 } => Looks(Need::On(name(database), Permission::Read)),
         Request::Digest { database, .. } => Looks(Need::On(name(database), Permission::Admin)),
         Request::Sessions
@@ -104,6 +105,7 @@ impl DqliteConnection {
             RequestNeed::Nothing => {}
             // A statement uses up its request id, even if it is refused.
             RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.once = None)?,
+            RequestNeed::MayLackToken => Box::pin(self.client.require_before_token()).await?,
             RequestNeed::Looks(need) => _ = Box::pin(self.client.require(need)).await?,
             RequestNeed::Acts(operation) => {
                 Box::pin(self.client.require(operation.need)).await?;

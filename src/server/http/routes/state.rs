@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 
 use axum::Extension;
 use axum::extract::State;
-use hyper::http::{StatusCode, Uri};
+use axum::response::Response;
+use hyper::http::{HeaderValue, StatusCode, Uri};
 use serde_json::json;
 
 use crate::access::{ALL, Need};
@@ -23,6 +24,7 @@ use crate::server::http::relay::forward;
 use crate::server::http::request::{Arrival, HttpRequest};
 use crate::server::net::accepted::Origin;
 use quire_base::{DatabaseName, NodeId, Permission, ReadLevel, address};
+use quire_client::wire::CLUSTER_HEADER;
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -45,8 +47,11 @@ pub(super) async fn ok() -> Answer {
 }
 
 /// Answers a probe. A member that asks also learns that this node honours its request ids.
-pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
-    let mut response = ok().await?;
+pub(super) async fn live(
+    State(context): State<Arc<ConnectionContext>>,
+    Extension(arrival): Extension<Arrival>,
+) -> Answer {
+    let mut response = with_cluster(&context, ok().await?);
     if arrival.connection.origin == Origin::Member {
         response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
     }
@@ -71,10 +76,19 @@ pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Ur
     } else {
         why_not_ready(&context)
     };
-    let Some(why) = why.or_else(wrong_role) else { return ok().await };
+    let Some(why) = why.or_else(wrong_role) else { return Ok(with_cluster(&context, ok().await?)) };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    Ok(response)
+    Ok(with_cluster(&context, response))
+}
+
+/// Tells a client whose node it has reached, before it sends a token or a request.
+fn with_cluster(context: &ConnectionContext, mut response: Response) -> Response {
+    let name = quire_backup::owner::cluster_name(context.member.network().cluster());
+    if let Some(Ok(name)) = name.map(HeaderValue::try_from) {
+        response.headers_mut().insert(CLUSTER_HEADER, name);
+    }
+    response
 }
 
 fn why_not_ready(context: &ConnectionContext) -> Option<String> {
@@ -100,7 +114,7 @@ pub(super) async fn openapi() -> Answer {
 }
 
 pub(super) async fn version(call: HttpRequest) -> Answer {
-    call.client.require(Need::AnyRole).await?;
+    call.client.require_before_token().await?;
     Ok(json(&json!({ "quire": VERSION, "sqlite": rusqlite::version(), "hrana": [1, 2, 3] })))
 }
 

@@ -280,7 +280,12 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
             now,
         ),
         ("< Metadata", Response::Metadata { failure_domain: 2, weight: 258 }, now),
-        ("< HelloOk", Response::HelloOk { version: 1, node: 2 }, now),
+        ("< HelloOk", Response::HelloOk { version: 1, node: 2, cluster: None }, now),
+        (
+            "< HelloOk with a cluster",
+            Response::HelloOk { version: 5, node: 2, cluster: std::num::NonZeroU64::new(3) },
+            now,
+        ),
         ("< DigestOk", Response::DigestOk(digest), now),
         ("< DatabasesOk", Response::DatabasesOk { names: vec!["shop".into(), "a".into()] }, now),
         ("< AlreadyExecuted", already_executed(), now),
