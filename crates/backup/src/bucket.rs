@@ -4,6 +4,7 @@
 //! *Invariant*: all places in one bucket share a client, and so its connections, its credentials,
 //! and its pauses when the store asks for fewer requests.
 
+mod hedge;
 mod traffic;
 
 use std::collections::VecDeque;

@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use reqwest::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
+use super::hedge;
+
 const HOUR_SECONDS: u64 = 3600;
 
 /// Requests are counted for the present hour, and for this many before it.
@@ -120,6 +122,12 @@ struct Service {
 #[async_trait::async_trait]
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        hedge::send(request, |request| self.send_once(request)).await
+    }
+}
+
+impl Service {
+    async fn send_once(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let traffic = &self.traffic;
         let pause = traffic.pause_left(Instant::now());
         if !pause.is_zero() {

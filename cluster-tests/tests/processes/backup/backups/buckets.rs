@@ -61,6 +61,22 @@ async fn a_schedule_succeeds_only_with_a_backup_that_was_read_back() -> Result<(
     Ok(())
 }
 
+/// The store takes a small write, and never answers it. The archive must not stop for minutes.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_write_that_hangs_is_repeated_within_seconds() -> Result<()> {
+    let (store, cluster) = start(1).await?;
+    run(&cluster, &["archive", "on", "shop", PLACE])?;
+    store.bucket().hanging.insert("PUT", 2);
+    let began = Instant::now();
+    run(&cluster, &["sql", "shop", "UPDATE t SET n = 8"])?;
+    printed(&quire(&store, &cluster, "restore shop --as-of latest --into copy")?)?;
+    assert_eq!(integer(&cluster, "copy", "SELECT n FROM t").await?, 8);
+    assert_eq!(store.bucket().hanging["PUT"], 0);
+    ensure!(began.elapsed() < Duration::from_secs(60));
+    Ok(())
+}
+
 /// The key may use only the prefix, and the store knows only the plainest requests.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_strict_or_busy_store_is_enough() -> Result<()> {

@@ -33,6 +33,8 @@ pub struct Bucket {
     pub refuses_reads: bool,
     /// Number of further requests that get `503 SlowDown`, by method. A backup's GET is `read`.
     pub busy: BTreeMap<&'static str, usize>,
+    /// Number of further requests that never get an answer, by method.
+    pub hanging: BTreeMap<&'static str, usize>,
     /// Requests for keys outside the prefix.
     pub strayed: Vec<String>,
     /// Number of all requests so far.
@@ -98,6 +100,9 @@ type Answer = Result<Response<Full<Bytes>>>;
 async fn serve(bucket: Arc<Mutex<Bucket>>, request: Request<Incoming>) -> Answer {
     let (head, body) = request.into_parts();
     let body = body.collect().await?.to_bytes();
+    if bucket.lock().hangs(head.method.as_str()) {
+        return std::future::pending().await;
+    }
     bucket.lock().answer(&head, body)
 }
 
@@ -112,6 +117,10 @@ fn refuse(status: u16, code: &str) -> Answer {
 }
 
 impl Bucket {
+    fn hangs(&mut self, method: &str) -> bool {
+        self.hanging.get_mut(method).filter(|left| **left > 0).map(|left| *left -= 1).is_some()
+    }
+
     fn answer(&mut self, head: &Parts, body: Bytes) -> Answer {
         let query = head.uri.query().unwrap_or_default().replace("%2F", "/");
         let options: BTreeMap<_, _> =
