@@ -3,6 +3,8 @@
 //! The leader gives each run to the follower that lags least. If that member fails, the other
 //! members try in turn, and the leader tries last. Runs take place one after the other.
 //!
+//! A schedule belongs to a name. While no database has that name, the schedule *waits*.
+//!
 //! *Invariant*: a schedule's row shows a success only after its backups were read back. A failed
 //! run is logged, shown in its row, and repeated. Every member reports it as a concern.
 
@@ -14,7 +16,8 @@ use crate::member::{Concern, Failure, Member, Session};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Question;
 use crate::sqlite::{AllRows, Cancel, Value};
-use quire_base::{DatabaseName, DatabaseSet, MemberInfo, NodeId, ReadLevel, limits, millis};
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet, MemberInfo, NodeId, ReadLevel};
+use quire_base::{limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
 
 use super::job::{self, Job};
@@ -33,12 +36,13 @@ const SUCCEEDED: &str = "UPDATE backup_schedules SET succeeded_ms = ?3, member =
     WHERE database = ?1 AND destination = ?2";
 const FAILED: &str =
     "UPDATE backup_schedules SET error = ?3 WHERE database = ?1 AND destination = ?2";
-/// The new name has no backup yet. A schedule that waited for that name is replaced.
-const RENAME: &str = "UPDATE OR REPLACE backup_schedules AS moved \
-    SET database = ?2, succeeded_ms = 0, member = 0, error = '', \
-    keep = (SELECT max(keep) FROM backup_schedules \
-        WHERE database IN (?1, ?2) AND destination = moved.destination) \
-    WHERE database = ?1";
+/// If a schedule has waited for the new name at that destination, the safer values of both count.
+const COPY: &str = "INSERT INTO backup_schedules(database, destination, every_ms, keep) \
+    SELECT ?2, destination, every_ms, keep FROM backup_schedules WHERE database = ?1 \
+    ON CONFLICT DO UPDATE \
+    SET every_ms = min(every_ms, excluded.every_ms), keep = max(keep, excluded.keep)";
+const RESET: &str = "UPDATE backup_schedules SET succeeded_ms = 0, member = 0, error = '' \
+    WHERE database IN (?1, ?2)";
 
 /// Interval between two checks for runs that are due, and the shortest interval of a schedule.
 const LOOK: Duration = Duration::from_secs(1);
@@ -220,12 +224,39 @@ pub(crate) async fn remove(
     write(member, REMOVE, key(database, &found.destination)).await.map(drop)
 }
 
-/// Moves the schedules of a database to its new name.
+/// Gives the new name of a database its schedules. Those of the old name stay, and wait. Under
+/// neither name is the last backup one of the database that has it, so the next run is due at once.
 pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result<(), Failure> {
-    if list(member).await?.iter().any(|it| it.schedule.database.as_str() == Some(from)) {
-        write(member, RENAME, vec![from.into(), to.into()]).await?;
+    let has_name =
+        |it: &ScheduleStatus| [Some(from), Some(to)].contains(&it.schedule.database.as_str());
+    if list(member).await?.iter().any(has_name) {
+        write(member, COPY, vec![from.into(), to.into()]).await?;
+        write(member, RESET, vec![from.into(), to.into()]).await?;
     }
     Ok(())
+}
+
+/// Fails if [`rename`] might exceed the limit of schedules.
+pub(crate) async fn check_room_to_rename(member: &Arc<Member>, from: &str) -> Result<(), Failure> {
+    let all = list(member).await?;
+    let copies = all.iter().filter(|it| it.schedule.database.as_str() == Some(from)).count();
+    if copies == 0 || all.len() + copies <= limits::SCHEDULES_MAX {
+        return Ok(());
+    }
+    let why = "there are too many schedules for the new name to get its own: remove one that waits \
+               for a dropped or renamed database";
+    Err(Failure::Refused(why.to_owned()))
+}
+
+/// Returns the database that has the name of a schedule. A set has none.
+fn holder(member: &Member, schedule: &Schedule) -> Option<DatabaseId> {
+    let name = DatabaseName::new(schedule.database.as_str()?).ok()?;
+    Some(member.catalog().by_name(&name)?.id())
+}
+
+/// True for the schedule of a name that no database has.
+pub(crate) fn is_waiting(member: &Member, schedule: &Schedule) -> bool {
+    !schedule.database.as_bytes().ends_with(b"*") && holder(member, schedule).is_none()
 }
 
 enum JobError {
@@ -296,7 +327,13 @@ async fn start_runs(member: Arc<Member>) {
         last_runs.retain(|known, _| schedules.iter().any(|it| name(&it.schedule) == *known));
         for status in &schedules {
             let began = member.env().clock.monotonic();
-            let last = last_runs.get(&name(&status.schedule)).filter(|last| last.term == term);
+            if is_waiting(&member, &status.schedule) {
+                forget_failure(&member, status).await;
+                continue;
+            }
+            let database = holder(&member, &status.schedule);
+            let last = last_runs.get(&name(&status.schedule));
+            let last = last.filter(|last| (last.term, last.database) == (term, database));
             if !is_due(&member, status, last) {
                 continue;
             }
@@ -315,13 +352,24 @@ async fn start_runs(member: Arc<Member>) {
             let at = if succeeded { began } else { member.env().clock.monotonic() };
             let failing_for =
                 (!succeeded).then(|| failing_for.unwrap_or_default() + at.saturating_sub(began));
-            last_runs.insert(name(&status.schedule), LastRun { term, at, failing_for });
+            last_runs.insert(name(&status.schedule), LastRun { term, database, at, failing_for });
         }
+    }
+}
+
+/// A schedule that waits does not fail.
+async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
+    if !status.error.as_bytes().is_empty() {
+        let Schedule { database, destination, .. } = &status.schedule;
+        // The next look tries again.
+        let _ = write(member, FAILED, [key(database, destination), vec!["".into()]].concat()).await;
     }
 }
 
 struct LastRun {
     term: u64,
+    /// The result of [`holder`].
+    database: Option<DatabaseId>,
     /// Start of a successful run or end of a failed one, on the monotonic clock.
     at: Duration,
     /// After a failure: time from the start of the first failed run until `at`.
@@ -352,6 +400,7 @@ async fn run(
     let clock = &member.env().clock;
     let began = clock.monotonic();
     let began_ms = millis(clock.unix());
+    let first_holder = holder(member, &status.schedule);
 
     // A database may be renamed into a set, with a schedule that keeps more than that of the set.
     let here = all.iter().map(|it| &it.schedule).filter(|it| it.destination == *destination);
@@ -391,6 +440,10 @@ async fn run(
         tracing::warn!(%database, %destination, error, "a scheduled backup failed on a member");
     }
 
+    // The result says nothing about a database that has taken the name meanwhile.
+    if holder(member, &status.schedule) != first_holder {
+        return made_by.is_some();
+    }
     let (sql, result) = match made_by {
         Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id), error.into()]),
         None => {

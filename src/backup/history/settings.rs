@@ -332,9 +332,17 @@ pub(crate) async fn turn_off(
     member: &Arc<Member>,
     name: &DatabaseName,
 ) -> Result<Option<String>, Failure> {
-    let flushed = flush_all(member, &named(member, name).await?).await;
+    let is_waiting = archives::rules(member).await?.waiting().any(|it| it == name.as_str());
+    let on = match named(member, name).await {
+        Err(Failure::Refused(_)) if is_waiting => Vec::new(),
+        on => on?,
+    };
+    let flushed = flush_all(member, &on).await;
 
     let mut settings = Settings::lock(member).await?;
+    if is_waiting {
+        settings.edit(vec![Edit::RemoveRule { pattern: name.to_string() }]).await?;
+    }
     let mut ended = settings.archives.clone();
     ended.retain(|it| it.database == name.as_str());
     let mut edits = Vec::new();

@@ -1,7 +1,7 @@
 //! What the node's own database stores about continuous archives and encryption.
 //!
 //! *Invariant*: the row of a dropped or replaced database stays until its archive has expired. The
-//! next database with its name inherits the setting. Each database that a rule covers gets a row of
+//! next database with its name inherits the setting, and so does one after a rename. Each database that a rule covers gets a row of
 //! its own, which is all that a leader of 0.15 knows.
 
 mod intervals;
@@ -14,7 +14,7 @@ use tokio::sync::MutexGuard;
 
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
-use quire_base::{DatabaseId, DatabaseName};
+use quire_base::{DatabaseId, DatabaseName, limits};
 
 use super::{read, write};
 pub(crate) use intervals::{EVERY_MIN, Intervals};
@@ -37,6 +37,11 @@ const SHORTEN_SYSTEM: &str = "UPDATE archives SET keep_ms = (SELECT max(keep_ms)
         SELECT keep_ms FROM archives WHERE destination = ?1 AND id != ?2 \
         UNION ALL SELECT keep_ms FROM archive_rules WHERE destination = ?1)) \
     WHERE destination = ?1 AND id = ?2";
+
+/// Ends the oldest rules that wait for a database, if there are too many.
+const LIMIT_WAITING: &str = "DELETE FROM archive_rules WHERE rowid IN (SELECT rowid \
+    FROM archive_rules WHERE destination IS NOT NULL AND pattern NOT GLOB '*[*]' \
+    ORDER BY rowid DESC LIMIT -1 OFFSET ?)";
 
 /// Edits in one transaction.
 const EDITS_MAX: usize = 1000;
@@ -169,7 +174,10 @@ impl Edit {
                     Some(it) => vec![pattern.into(), it.destination.into(), integer(it.keep_ms)],
                     None => vec![pattern.into(), Value::Null, Value::Null],
                 };
-                vec![statement("REPLACE INTO archive_rules VALUES(?, ?, ?)", row)]
+                vec![
+                    statement("REPLACE INTO archive_rules VALUES(?, ?, ?)", row),
+                    statement(LIMIT_WAITING, vec![integer(limits::ARCHIVES_MAX as u64)]),
+                ]
             }
             Edit::RemoveRule { pattern } => {
                 vec![statement("DELETE FROM archive_rules WHERE pattern = ?", vec![pattern.into()])]
@@ -307,7 +315,7 @@ impl<'a> Settings<'a> {
             if let Some(store) = catalog.by_id(archive.id) {
                 let name = store.name();
                 if name.as_str() != archive.database {
-                    edits.push(Edit::Rename { id: archive.id, database: name.to_string() });
+                    edits.extend(self.follow_rename(archive, name.as_str()));
                 }
             } else if let Ok(name) = DatabaseName::stored(&archive.database)
                 && let Some(next) = catalog.by_name(&name)
@@ -318,7 +326,16 @@ impl<'a> Settings<'a> {
             }
         }
 
-        if self.rules.targets().next().is_some() {
+        // A rule that has waited ends when the database with its name has an archive.
+        for name in self.rules.waiting() {
+            let holder = DatabaseName::stored(name).ok().and_then(|it| catalog.by_name(&it));
+            let is_held = |id| self.archives.iter().any(|it| it.id == id && it.database == name);
+            if holder.is_some_and(|it| is_held(it.id())) {
+                edits.push(Edit::RemoveRule { pattern: name.to_owned() });
+            }
+        }
+
+        if self.rules.0.values().any(Option::is_some) {
             for store in catalog.all().into_iter().filter(|it| !archived.contains(&it.id())) {
                 let name = store.name();
                 // An import has a hidden name until it is complete.
@@ -331,6 +348,26 @@ impl<'a> Settings<'a> {
         }
 
         edits.extend(self.system_corrections());
+        edits
+    }
+
+    /// The database takes its archive along. Its old name keeps the setting for the next database,
+    /// and its new name may have been kept for longer.
+    fn follow_rename(&self, archive: &Archive, name: &str) -> Vec<Edit> {
+        let Archive { id, destination, database: old, keep_ms, .. } = archive;
+        let mut edits = Vec::new();
+        let is_exception = self.rules.0.get(old).is_some_and(Option::is_none);
+        if !is_exception && self.rules.target_of(old) != Some(&archive.target()) {
+            edits.push(Edit::PutRule { pattern: old.clone(), target: Some(archive.target()) });
+        }
+        edits.push(Edit::Rename { id: *id, database: name.to_owned() });
+
+        let earlier = self.archives.iter().filter(|it| it.database == name).map(Archive::target);
+        let of_name = earlier.chain(self.rules.0.get(name).cloned().flatten());
+        let longer = of_name.filter(|it| it.destination == *destination && it.keep_ms > *keep_ms);
+        if let Some(target) = longer.max_by_key(|it| it.keep_ms) {
+            edits.push(Edit::Put { id: *id, database: name.to_owned(), target });
+        }
         edits
     }
 

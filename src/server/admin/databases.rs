@@ -66,6 +66,7 @@ pub(crate) async fn rename(
 ) -> Result<(), Failure> {
     let ConnectionContext { member, access, .. } = context;
     check_not_gated(context, &old)?;
+    schedule::check_room_to_rename(member, old.as_str()).await?;
     // A new database inherits its archive by the old name.
     archives::follow_catalog(member).await?;
     let slot = note_departure(member, &old, &[]).await;

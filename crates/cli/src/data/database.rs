@@ -20,7 +20,7 @@ use crate::api::Api;
 use crate::api::answers::{Listed, Users};
 use crate::args::{ServerArgs, parse_wait};
 use crate::backup::statuses::{Archives, show_keep};
-use crate::process::{note, shell_word};
+use crate::process::note;
 
 /// Time limit and number of the attempts of [`look_up`].
 const LOOK_UP_MAX: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ const LOOK_UPS_MAX: usize = 2;
 #[command(mut_arg("server", |server| server.global(true)))]
 pub struct ClusterArgs {
     #[command(flatten)]
-    server: ServerArgs,
+    pub(crate) server: ServerArgs,
     /// Time limit of each request
     #[arg(long, global = true, value_name = "TIME", default_value = "30s")]
     #[arg(value_parser = parse_wait)]
@@ -130,19 +130,10 @@ pub async fn execute(
             (client.create_database(name).await, format!("{name}: created"))
         }
         DatabaseCommand::Rename { name, to } => {
-            if has_schedule(client, name).await? {
-                notes.push(format!(
-                    "its backup schedule is for {to} now: a new database {name} needs its own"
-                ));
-            }
             notes.extend(schedules_after_rename(client, name, to).await);
             (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
         }
         DatabaseCommand::Drop { name } => {
-            if has_schedule(client, name).await? {
-                let advice = "see `quire backup schedule remove`";
-                notes.push(format!("its backup schedule stays, and fails without it: {advice}"));
-            }
             let granted =
                 granted_on(&look_up(client, None, "/users").await.unwrap_or_default(), name);
             if !granted.is_empty() {
@@ -157,7 +148,7 @@ pub async fn execute(
     let _ = output.line(&said);
     if let DatabaseCommand::Rename { name, to } = command {
         SetRoles::read(client).await.note_gains(&[to], Some(name));
-        notes.extend(archive_after_rename(client, name, to).await);
+        notes.extend(archive_after_rename(client, to).await);
     }
     if let DatabaseCommand::Drop { name } = command {
         warn_of_failing_archive(client, name).await;
@@ -184,36 +175,19 @@ async fn archives_of(client: &Client, name: &str) -> Option<Archives> {
     serde_json::from_value(listed).ok()
 }
 
-/// An archive follows its database, and not the name. That surprises an operator who swaps a
-/// restored copy in by two renames.
-async fn archive_after_rename(client: &Client, old: &str, new: &str) -> Option<String> {
-    let archives = settled_archives(client, new).await?;
-    let own = archives.archives.iter().rfind(|it| it.database == new && !it.is_dropped);
-
-    let Some(own) = own else {
-        // In a cluster without archives, that is no news.
-        let place = shell_word(&archives.archives.first()?.destination);
-        return Some(format!("{new} has no archive: see `quire archive on {new} {place}`"));
-    };
-    let of_name = archives.archives.iter().filter(|it| it.database == new);
+/// A database has one archive. So one that brings its own to another destination than that of the
+/// name also brings its own kept time.
+async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
+    let archives = settled_archives(client, name).await?;
+    let of_name = archives.archives.iter().filter(|it| it.database == name);
+    let seconds = of_name.clone().rfind(|it| !it.is_dropped)?.keep_seconds;
     let earlier_seconds = of_name.map(|it| it.keep_seconds).max()?;
-    if own.keep_seconds < earlier_seconds {
-        return Some(shorter_history(new, own.keep_seconds, earlier_seconds));
-    }
-    if let Some(rule) = archives.rule_for_name(old) {
-        let next_seconds = rule.keep_seconds?;
-        let next = format!("a database that takes the name {old}");
-        return (next_seconds < own.keep_seconds)
-            .then(|| shorter_history(&next, next_seconds, own.keep_seconds));
-    }
-    if archives.leaves_out(old) {
-        return None;
-    }
-    Some(format!(
-        "its archive is for {new} now: a database that takes the name {old} needs its own, or \
-         `quire archive on --all {}`",
-        shell_word(&own.destination)
-    ))
+    (seconds < earlier_seconds).then(|| {
+        let (keep, earlier) = (show_keep(seconds), show_keep(earlier_seconds));
+        format!(
+            "{name} is archived for {keep}, and not for {earlier}: see `quire archive on --keep`"
+        )
+    })
 }
 
 /// Lists the archives of a name. That of a database which was just dropped needs a moment to end,
@@ -227,23 +201,6 @@ async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
             return Some(archives);
         }
         tokio::time::sleep(archives.pause()).await;
-    }
-}
-
-fn shorter_history(database: &str, seconds: u64, earlier_seconds: u64) -> String {
-    let keep = show_keep(seconds);
-    let earlier = show_keep(earlier_seconds);
-    format!(
-        "{database} is archived for {keep}, and not for {earlier}: see `quire archive on --keep`"
-    )
-}
-
-async fn has_schedule(client: &Client, name: &str) -> Result<bool> {
-    match client.schedules().await {
-        Ok(all) => Ok(all.iter().any(|it| it.schedule.database.as_str() == Some(name))),
-        // The change itself gets a better message for this refusal.
-        Err(DriverError::Sqlite { .. }) => Ok(false),
-        Err(error) => Err(error.into()),
     }
 }
 

@@ -230,7 +230,8 @@ pub(crate) async fn turn_off(
     } else {
         edits.push(Edit::RemoveRule { pattern: pattern.clone() });
     }
-    let others = inner.0.iter().filter(|(it, target)| **it != pattern && target.is_some());
+    let is_other_set = |it: &String| *it != pattern && it.ends_with('*');
+    let others = inner.0.iter().filter(|(it, target)| is_other_set(it) && target.is_some());
     let others: Vec<&str> = others.map(|(it, _)| it.as_str()).collect();
     let also = some_of(&others).filter(|_| !set.is_all());
     let also = also.map(|sets| format!("that also ends the archives of {sets}"));

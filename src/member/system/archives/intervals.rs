@@ -55,9 +55,10 @@ pub(super) fn put(pattern: &str, every_ms: u64) -> Vec<BatchStatement> {
     ]
 }
 
-/// Moves the interval of a renamed database. This must precede the change of its archive's row.
+/// Gives a renamed database's interval to its new name too. This must precede the change of its
+/// archive's row.
 pub(super) fn rename(id: DatabaseId, name: &str) -> BatchStatement {
-    let rename = "UPDATE OR REPLACE archive_intervals SET pattern = ?1 \
+    let rename = "REPLACE INTO archive_intervals SELECT ?1, every_ms FROM archive_intervals \
         WHERE pattern = (SELECT database FROM archives WHERE id = ?2)";
     statement(rename, vec![name.into(), integer(id)])
 }

@@ -1,5 +1,8 @@
 //! Rules give an archive to each database with a fitting name, also to later ones.
 //!
+//! A rule for a single name *waits*: a renamed database has left it behind, and it ends when another
+//! database takes the name.
+//!
 //! *Invariant*: a rule decides only for a database that has no archive yet.
 
 use std::collections::BTreeMap;
@@ -38,8 +41,15 @@ impl Rules {
         (target.destination == archive.destination).then_some(set)
     }
 
+    /// Returns the targets of the sets.
     pub(crate) fn targets(&self) -> impl Iterator<Item = &Target> {
-        self.0.values().flatten()
+        self.0.iter().filter(|(it, _)| it.ends_with('*')).filter_map(|(_, it)| it.as_ref())
+    }
+
+    /// Returns the names whose rules wait.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = &str> {
+        let names = self.0.iter().filter(|(it, target)| !it.ends_with('*') && target.is_some());
+        names.map(|(name, _)| name.as_str())
     }
 }
 

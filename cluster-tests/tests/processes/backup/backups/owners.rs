@@ -256,11 +256,12 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     let to = cluster.scratch("renamed");
     schedule(&cluster, "shop", &to, "1h", "3")?;
     wait_for_success(&cluster).await?;
-    warned(&cluster.quire(&["database", "rename", "shop", "store"])?, "schedule is for store")?;
+    run(&cluster, &["database", "rename", "shop", "store"])?;
     wait_for("a backup under the new name", async || Ok(files(&to, "store").pop())).await?;
     assert_eq!(wait_for_success(&cluster).await?.schedule.database.to_string(), "store");
+    run(&cluster, &["backup", "schedule", "remove", "shop", &to])?;
 
-    warned(&cluster.quire(&["database", "drop", "store"])?, "its backup schedule stays")?;
+    run(&cluster, &["database", "drop", "store"])?;
     let dropped = std::time::UNIX_EPOCH.elapsed()?.as_secs_f64();
     run(&cluster, &["database", "create", "store"])?;
     schedule(&cluster, "store", &to, "1s", "1")?;
@@ -279,6 +280,27 @@ async fn a_schedule_follows_a_renaming_and_fails_without_a_file() -> Result<()> 
     wait_for_error(&cluster, "no database has content").await?;
     assert_eq!(files(&to, "store").len(), 1);
     Ok(())
+}
+
+/// An operator drops a database whose schedule fails, and later makes another with its name.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn a_schedule_waits_for_its_dropped_database() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let to = cluster.scratch("backups");
+    run(&cluster, &["database", "create", "shop"])?;
+    schedule(&cluster, "shop", &to, "1s", "9")?;
+    wait_for_concern(&cluster, true).await?;
+
+    let dropped = cluster.quire(&["database", "drop", "shop"])?;
+    ensure!(dropped.status.success() && dropped.stderr.is_empty(), "{dropped:?}");
+    wait_for_concern(&cluster, false).await?;
+    run(&cluster, &["backup", "schedule", "list"])?;
+    let metrics = Http::plain(cluster.address(1)).send("GET /metrics", "").await?.text();
+    ensure!(!metrics.contains("timestamp_seconds{database=\"shop\"}"), "{metrics}");
+
+    run(&cluster, &["sql", "--create", "shop", "CREATE TABLE t(n)"])?;
+    wait_for("a backup of the new one", async || Ok(files(&to, "shop").pop())).await.map(drop)
 }
 
 /// A cleanup by age has emptied one directory, and another is on a volume that is not mounted.

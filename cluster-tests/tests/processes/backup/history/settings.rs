@@ -1,13 +1,14 @@
 //! Turning archives on and off: for all databases, at a place that fails, and with a shorter time.
 
 use std::io::Write as _;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, run, warned};
 use cluster_tests::tier::size;
-use cluster_tests::{Cluster, Options, program, wait_for};
+use cluster_tests::{Cluster, Options, file_names, program, wait_for};
 use serde_json::{Value, json};
 
 use super::{SECOND, TABLE, kill_leader, quire_with, refused_at_last, restore, start};
@@ -31,24 +32,67 @@ async fn archived(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// An operator undoes a mistake with `--into` and two renames. The live database then has no
-/// archive, and the commands must say so.
+/// An operator undoes a mistake with `--into` and two renames. The database that takes the name must
+/// get its archive and its schedule, without a further command.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rename_warns_when_a_name_loses_its_archive() -> Result<()> {
+async fn a_swap_by_renames_keeps_the_archive_and_the_schedule() -> Result<()> {
     let (cluster, archive) = start(Options::new(1)).await?;
+    let backups = cluster.scratch("backups");
+    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "90d", "--every", "1m"])?;
+    run(&cluster, &["backup", "schedule", "add", "shop", &backups, "--every=1h", "--keep=3"])?;
+    let count = |name: &str| {
+        let names = file_names(&Path::new(&backups).join(name)).unwrap_or_default();
+        names.iter().filter(|it| it.ends_with(".zst")).count()
+    };
+    wait_for("the first backup", async || Ok((count("shop") == 1).then_some(()))).await?;
+
     run(&cluster, &["restore", "shop", "--as-of", "latest", "--into", "fixed"])?;
-    let rename = |old, new| cluster.quire(&["database", "rename", old, new]);
-    warned(&rename("shop", "bad")?, "a database that takes the name shop needs its own")?;
-    warned(&rename("fixed", "shop")?, &format!("see `quire archive on shop {archive}`"))?;
+    run(&cluster, &["sql", "fixed", ROW])?;
+    rename_quietly(&cluster, "shop", "bad")?;
+    rename_quietly(&cluster, "fixed", "shop")?;
+    assert_eq!(archived(&cluster).await?, ["_quire 7776000", "bad 7776000", "shop 7776000"]);
+    let listed = leader(&cluster).await?.ok("GET /archives?database=shop", "").await?;
+    assert_eq!(
+        (&listed["archives"][1]["every_seconds"], &listed["rules"]),
+        (&json!(60), &json!([]))
+    );
 
-    run(&cluster, &["archive", "on", "--all", &archive])?;
-    let renamed = rename("shop", "store")?;
-    ensure!(renamed.status.success() && renamed.stderr.is_empty(), "{renamed:?}");
+    let are_saved = async || Ok((count("shop") == 2 && count("bad") == 1).then_some(()));
+    wait_for("the backups of both", are_saved).await?;
+    run(&cluster, &["restore", "shop", &backups, "--into", "saved"])?;
+    assert_eq!(run(&cluster, &["sql", "saved", "SELECT x FROM t", "--mode", "csv"])?, "x\r\na\r\n");
+    Ok(())
+}
 
-    run(&cluster, &["archive", "on", "store", &archive, "--keep", "90d"])?;
-    warned(&rename("store", "old")?, "the name store is archived for 30d, and not for 90d")?;
+/// Under a rule for all databases, a name may be kept for longer than the others.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_name_keeps_its_time_until_it_is_turned_off() -> Result<()> {
+    let (cluster, archive) = start(Options::new(1)).await?;
+    run(&cluster, &["archive", "on", "--all", &archive, "--keep", "1d", "--yes"])?;
+    run(&cluster, &["archive", "on", "shop", &archive, "--keep", "2d"])?;
+    for name in ["second", "third"] {
+        run(&cluster, &["sql", name, TABLE])?;
+    }
+    rename_quietly(&cluster, "shop", "old")?;
+    rename_quietly(&cluster, "second", "shop")?;
     run(&cluster, &["database", "drop", "old"])?;
-    warned(&rename("bad", "old")?, "old is archived for 30d, and not for 90d")
+    rename_quietly(&cluster, "third", "old")?;
+    let expected = ["_quire 172800", "old 172800", "shop 172800"];
+    wait_for("the drop", async || Ok((archived(&cluster).await? == expected).then_some(())))
+        .await?;
+
+    rename_quietly(&cluster, "shop", "store")?;
+    warned(&cluster.quire(&["archive", "status"])?, "the next database named shop is archived")?;
+    run(&cluster, &["archive", "off", "shop"])?;
+    run(&cluster, &["database", "create", "shop"])?;
+    assert_eq!(archived(&cluster).await?, ["_quire 172800", "old 172800", "store 172800"]);
+    Ok(())
+}
+
+fn rename_quietly(cluster: &Cluster, old: &str, new: &str) -> Result<()> {
+    let renamed = cluster.quire(&["database", "rename", old, new])?;
+    ensure!(renamed.status.success() && renamed.stderr.is_empty(), "{renamed:?}");
+    Ok(())
 }
 
 /// A long archive is off. A shorter time, also from a rule for all databases, must get a warning.

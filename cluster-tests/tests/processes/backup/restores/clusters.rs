@@ -32,13 +32,14 @@ async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
     Ok(())
 }
 
-/// An operator undoes a mistake with `--into` and two renames. The archive goes with the bad
-/// database, so the live one has none.
+/// An operator undoes a mistake with `--into` and two renames, and turns off the archive of the
+/// name in between. So the live database has none.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_without_an_archive_is_named() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
     run(&old, "restore shop --as-of 2 --into good")?;
     run(&old, "database rename shop bad")?;
+    run(&old, "archive off shop")?;
     run(&old, "database rename good shop")?;
     settle(&old).await?;
     old.kill(1)?;

@@ -114,7 +114,7 @@ async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
     ensure!(!said.contains("warning"), "{said}");
     says(&cluster, &format!("archive verify cache {place}"), 0, &["cache may be outdated"])?;
     let said = says(&cluster, "database rename cache kept", 0, &[])?;
-    ensure!(!said.contains("needs its own"), "{said}");
+    ensure!(!said.contains("warning"), "{said}");
     // The new name is no exception, so it gets an archive.
     settle(&cluster).await?;
     cluster.kill(1)?;

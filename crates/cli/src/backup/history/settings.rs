@@ -158,7 +158,7 @@ impl<'a> Changes<'a> {
             let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
             let goes_back = is_same_cluster || (self.request.replaces && has_archives);
             let places = if goes_back { write_to } else { &with_source };
-            self.restore_schedules(places, restored).await?;
+            self.restore_schedules(places, restored, failed).await?;
         }
         if self.identity.name.is_none() && !is_same_cluster && self.request.write_to.is_some() {
             self.restore_name().await;
@@ -405,6 +405,7 @@ impl<'a> Changes<'a> {
         &mut self,
         places: &[String],
         restored: &[(DatabaseName, DatabaseId)],
+        failed: &[(&str, DatabaseId)],
     ) -> Result<()> {
         let (client, archived) = (self.client, self.archived);
         let present = client.schedules().await.map_err(explain)?;
@@ -422,9 +423,12 @@ impl<'a> Changes<'a> {
             let what = format!("the schedule of {database} to {destination}");
             let is_back = restored.iter().any(|(name, _)| name.as_str() == database);
             if !database.ends_with('*') && !is_back {
-                let warning =
-                    format!("warning: {what} stays off, because that database is not restored");
-                self.notes.add("unrestored schedules", warning);
+                // The schedule of a dropped or renamed database was only waiting.
+                let is_lacking = failed.iter().any(|(name, _)| name == database);
+                let level = if is_lacking { "warning" } else { "note" };
+                let text =
+                    format!("{level}: {what} stays off, because that database is not restored");
+                self.notes.add("unrestored schedules", text);
             } else if is_among(destination, places).await {
                 self.has_taken_over = true;
                 let what = format!("{what}, every {every}, keeping {keep}");

@@ -39,7 +39,7 @@ const READ: &str = "SELECT json_object(
         FROM (SELECT * FROM archives ORDER BY id))),
     'rules', json((SELECT json_group_array(json_object(
             'set', pattern, 'destination', destination, 'keep_seconds', keep_ms / 1000))
-        FROM (SELECT * FROM archive_rules WHERE destination IS NOT NULL
+        FROM (SELECT * FROM archive_rules WHERE destination IS NOT NULL AND pattern LIKE '%*'
             ORDER BY length(pattern)))),
     'exceptions', json((SELECT json_group_array(pattern) FROM archive_rules
         WHERE destination IS NULL)),
