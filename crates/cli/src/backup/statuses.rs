@@ -143,7 +143,9 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
 
     for Rule { pattern, destination, every_seconds, .. } in &listed.rules {
-        let (Ok(Some(set)), Some(place)) = (DatabaseSet::parse(pattern), destination) else {
+        let Some(place) = destination else { continue };
+        let Ok(Some(set)) = DatabaseSet::parse(pattern) else {
+            note(format_args!("note: the next database named {pattern} is archived to {place}"));
             continue;
         };
         let of = if set.is_all() { String::new() } else { format!(" of {set}") };

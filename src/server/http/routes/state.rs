@@ -288,6 +288,9 @@ struct BackupTimes {
 async fn last_backups(client: &Client) -> BTreeMap<String, BackupTimes> {
     let mut all = BTreeMap::new();
     for status in schedule::read(client.member(), ReadLevel::Local).await.unwrap_or_default() {
+        if schedule::is_waiting(client.member(), &status.schedule) {
+            continue;
+        }
         let name = status.schedule.database.to_string();
         let name = label_of(client, &name);
         let has_room = all.len() < DATABASE_SERIES_MAX || all.contains_key(name);
