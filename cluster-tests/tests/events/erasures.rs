@@ -1,5 +1,7 @@
 //! Erased keys on a real node: in later copies, in recorded changes, and after a restore.
 
+mod sources;
+
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
@@ -215,8 +217,41 @@ async fn erasures_are_read_from_behind_a_closed_gate() -> Result<()> {
     operator.cluster.stop(1)?;
     operator.cluster.restart(1)?;
 
-    operator.says("import main before.db --replace", 0, "repeated 1 erasure in main")?;
+    // This copy has the newer schema, so the gate stays closed. The erasure must reach it too.
+    operator.run("dump main newer.db", 0)?;
+    let newer = rusqlite::Connection::open(operator.dir.path().join("newer.db"))?;
+    newer.execute_batch("UPDATE ev_key SET secret = randomblob(32)")?;
+    drop(newer);
+    let said = operator.run("import main newer.db --replace --strict", 0)?;
+    ensure!(said.contains("repeated 1 erasure in main") && !said.contains("warning"), "{said}");
+
+    let said = operator.run("import main before.db --replace", 0)?;
+    ensure!(said.contains("repeated 1 erasure in main") && !said.contains("perhaps"), "{said}");
+    ensure!(said.contains("lacks (t);") && !said.contains("quire_"), "{said}");
     assert_eq!(keys.unseal(&ann).await?, None);
+    Ok(())
+}
+
+/// The first update of a gate fails, and leaves its database empty. The operator imports a file,
+/// which does not open the gate either. Nothing is lost, and there are no keys.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_behind_a_failed_gate_warns_of_nothing() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let updates = dir.path().join("schema");
+    std::fs::create_dir(&updates)?;
+    std::fs::write(updates.join("0001_t.sql"), "ALTER TABLE missing ADD COLUMN b;")?;
+    std::fs::write(dir.path().join("old.sql"), "CREATE TABLE t(a); INSERT INTO t VALUES(1);")?;
+    let options = cluster_tests::Options::new(1)
+        .set("schema.dir", &updates.to_string_lossy())
+        .set("schema.when_gate_fails", "wait");
+    let operator = Operator { cluster: Cluster::start_with(options).await?, dir };
+    let has_failed = async || Ok(operator.cluster.log(1).find("the schema gate is closed"));
+    cluster_tests::wait_for("the gate's failure", has_failed).await?;
+
+    for _ in 0..2 {
+        let said = operator.run("import main old.sql --replace --strict", 0)?;
+        ensure!(said.lines().count() == 1, "{said}");
+    }
     Ok(())
 }
 
@@ -249,13 +284,18 @@ async fn a_restore_repeats_the_erasures() -> Result<()> {
     operator.says("erasures repeat shop saved", 0, "repeated 1 erasure")?;
     ensure!(keys.unseal(&ann).await?.is_none() && keys.unseal(&bob).await?.is_some());
 
-    // The cluster was lost, so only a saved list knows the erasures.
+    // The database was lost, so only a saved list knows the erasures.
+    operator.run("database drop shop", 0)?;
     operator.says("restore --replace lost shop.zst", 0, "erased keys may work again")?;
     operator.says("restore missing shop.zst", 0, "erased keys may work again")?;
     operator.says("restore --erasures saved found shop.zst", 0, "repeated 1 erasure in found")?;
     operator.says("restore --erasures saved found shop.zst", 1, "use --replace")?;
     operator.says("restore --all --erasures saved .", 2, "for one database")?;
     ensure!(operator.lists()?.is_empty());
+
+    operator.run("restore --erasures saved shop shop.zst", 0)?;
+    let db = operator.database("shop")?;
+    let keys = Keys::open(db.clone()).await?;
 
     // A wrong file has no keys. The list, of more than one page, stays for the right one.
     erasure::erase_all(&*db, &subjects(1000)).await?;

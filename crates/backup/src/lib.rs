@@ -14,6 +14,7 @@
 //! | `destination` | the spellings of a schedule's place |
 //! | `scratch` | the directory for temporary copies |
 //! | `threads` | runs work that may block |
+//! | `erasures` | finds the erasures of keys that came after a saved state |
 //! | `history` | the continuous archive: each commit, between backups |
 //!
 //! It does not restore. A restore is an import of the pages that `file` reads.
@@ -25,6 +26,8 @@
 pub mod bucket;
 pub mod destination;
 pub mod encryption;
+#[doc(hidden)]
+pub mod erasures;
 mod file;
 mod format;
 pub mod history;

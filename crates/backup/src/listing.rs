@@ -188,7 +188,7 @@ pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>>
     })
 }
 
-fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
+pub(super) fn parse_name(name: &str) -> Option<(SystemTime, u64)> {
     let name = name.strip_suffix(encryption::SUFFIX).unwrap_or(name);
     let (time, version) = name.strip_suffix(SUFFIX)?.split_once("Z-v")?;
     let date_and_hour = time.get(..13)?;

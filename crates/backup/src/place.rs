@@ -131,6 +131,16 @@ impl Place {
         }
     }
 
+    /// Returns the directory that has this place.
+    pub(super) fn parent(&self) -> Option<Place> {
+        Some(match self.clone() {
+            Place::Local(path) => Place::Local(std::path::absolute(path).ok()?.parent()?.into()),
+            Place::Bucket { store, bucket, key } => {
+                Place::Bucket { store, bucket, key: key.parent()? }
+            }
+        })
+    }
+
     /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this place.
     async fn within<T, E: Into<anyhow::Error>>(
         &self,

@@ -42,6 +42,7 @@
 //! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |
 //! | `commits`, `rows` | list the archived commits, and the rows that each has changed |
+//! | `erasures` | reads the erased subjects at the end of an archive, for an upload |
 //! | `requests` | what else an operator asks for |
 //!
 //! *Invariant*: no write waits for an archive. An archive that lacks commits says so.
@@ -50,6 +51,7 @@ mod archiver;
 pub(crate) mod commits;
 mod cursor;
 mod entries;
+pub(crate) mod erasures;
 pub(crate) mod facts;
 pub(crate) mod finish;
 mod mentions;

@@ -8,6 +8,7 @@ pub(crate) mod export;
 pub mod files;
 pub(crate) mod import;
 pub(crate) mod migrate;
+pub(crate) mod readable;
 pub(crate) mod reads;
 pub(crate) mod replicas;
 pub(crate) mod schema;

@@ -6,6 +6,7 @@
 
 mod known;
 mod lists;
+mod sources;
 
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -13,33 +14,25 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
-use tokio::time::{Instant, sleep};
+use rusqlite::Connection;
 
-use quire_base::phrases;
+use quire_backup::erasures::{SavedState, erase_in, is_damage, shows_key_table};
+use quire_base::DatabaseId;
 use quire_client::wire::code;
-use quire_client::{Client, DriverError, Options, SchemaStatus};
-use quire_events::db::{self, Cluster, PoolOptions};
+use quire_client::{Client, DriverError, Options};
+use quire_events::db::Cluster;
 use quire_events::erasure;
 
 use crate::data::database::{ClusterArgs, explain};
-use crate::data::sets;
-use crate::data::upload::{UNCHANGED, UnknownOutcome, is_interruption};
+use crate::data::readable::Readable;
+use crate::data::upload::UnknownOutcome;
 use crate::process::{note, say, shell_word, unless_interrupted};
-use crate::scratch;
 use known::KnownSubjects;
 use lists::{lines, read_file, write_file};
+pub(crate) use sources::{Found, Sources};
 
-/// Words of the node and of SQLite for a damaged database. A `DbError` has no code.
-const DAMAGED: [&str; 4] =
-    [phrases::DAMAGED, "image is malformed", "malformed database schema", "is not a database"];
-
-/// Time limit for the read that only decides about a warning, and the same after a signal.
+/// Time limit for a read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
-const LAST_PROBE_MAX: Duration = Duration::from_secs(1);
-
-/// Longest wait for a schema gate to open, and the pause between two looks at it.
-const GATE_WAIT_MAX: Duration = Duration::from_secs(5);
-const GATE_LOOK: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Args)]
 pub struct ErasuresArgs {
@@ -71,9 +64,9 @@ pub struct RepeatArgs {
     /// Also erase the subjects in this output of `quire erasures list`
     #[arg(long, value_name = "FILE")]
     pub erasures: Option<PathBuf>,
-    /// Do not repeat the erasures of the replaced database, so erased keys may work again
+    /// Do not repeat the later erasures of the database, so erased keys may work again
     #[arg(long, conflicts_with = "erasures")]
-    no_erasures: bool,
+    pub no_erasures: bool,
 }
 
 pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
@@ -104,12 +97,30 @@ pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
 pub struct Erasures {
     client: Client,
     name: String,
+    args: RepeatArgs,
+    replaces: bool,
     subjects: Vec<String>,
     /// File with `subjects`, unless there are none.
     file: Option<PathBuf>,
-    unread: Option<Unread>,
-    /// The subjects of the replaced database, unless the operator has given a list.
-    known: Option<KnownSubjects>,
+    /// True once the new content has shown the table of the keys.
+    has_key_table: bool,
+    /// True if the new content has got `subjects` before its upload.
+    is_repeated: bool,
+    replaced: Replaced,
+    /// True if no later erasure can be missing from `subjects`.
+    is_complete: bool,
+}
+
+/// The database that has the name before the upload.
+enum Replaced {
+    Unasked,
+    /// With the reason why it has given no list.
+    Lost(String),
+    Read {
+        id: Option<DatabaseId>,
+        known: KnownSubjects,
+        has_gate: bool,
+    },
 }
 
 /// The context of an error that has left a database without its erasures.
@@ -120,114 +131,148 @@ pub(crate) struct Unrepeated {
     advice: String,
 }
 
-/// Reason why the list of the replaced database may be incomplete.
-enum Unread {
-    /// The node gives no copy from behind its schema gate, which may open only by the restore.
-    GateClosed,
-    Lost(String),
-}
-
 impl Erasures {
-    /// Collects the erasures before an upload, and writes them to a file.
-    pub async fn save(
+    /// Begins with the operator's list. With `replaces`, the present database is asked too.
+    pub fn new(
         cluster: &ClusterArgs,
         name: &str,
         args: &RepeatArgs,
-        replace: bool,
+        replaces: bool,
     ) -> Result<Erasures> {
-        let save = async move {
-            let subjects = args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default();
-            let client = connect(cluster)?;
-            let name = name.to_owned();
-            let mut all =
-                Erasures { client, name, subjects, file: None, unread: None, known: None };
-            if replace && !args.no_erasures {
-                all.unread = all.read_replaced().await?;
-            }
+        Ok(Erasures {
+            client: connect(cluster)?,
+            name: name.to_owned(),
+            args: args.clone(),
+            replaces,
+            subjects: args.erasures.as_deref().map(read_file).transpose()?.unwrap_or_default(),
+            file: None,
+            has_key_table: false,
+            is_repeated: false,
+            replaced: Replaced::Unasked,
             // The operator's list stands in for that of a lost database.
-            all.unread = all.unread.take().filter(|_| args.erasures.is_none());
-            all.known = all.known.take().filter(|_| args.erasures.is_none());
-            all.subjects.sort();
-            all.subjects.dedup();
-            if !all.subjects.is_empty() {
-                let file = write_file(&all.name, &all.subjects).map_err(|error| {
-                    anyhow!("cannot save the erasures of {} ({error}){UNCHANGED}", all.name)
-                })?;
-                let name = &all.name;
-                let shown = file.display();
-                note(format_args!("note: {shown} keeps the erasures until {name} has them again"));
-                all.file = Some(file);
-            }
-            Ok(all)
-        };
-        unless_interrupted(save).await
+            is_complete: args.erasures.is_some(),
+        })
     }
 
-    /// Adds the subjects of the present database. Returns the reason if there is no list to read.
-    /// Fails if a later attempt may get the list.
-    async fn read_replaced(&mut self) -> Result<Option<Unread>> {
-        let is_missing = match sets::exists(&self.client, &self.name).await {
-            Ok(exists) => !exists,
+    /// Takes each piece of a restore, and `None` after the last. Then it collects the erasures, and
+    /// writes them to a file. Only content with keys makes it ask the `sources`.
+    pub(crate) async fn follow(
+        &mut self,
+        pages: Option<&[u8]>,
+        sources: &Sources<'_>,
+        found: &Found,
+    ) -> Result<()> {
+        if let Some(pages) = pages {
+            self.has_key_table = self.has_key_table || shows_key_table(pages);
+            return Ok(());
+        }
+        self.read_replaced().await?;
+        if self.has_key_table {
+            self.read_sources(sources, found).await?;
+        }
+        self.save()
+    }
+
+    /// Like [`Self::follow`], for the whole file of an import. `has_keys` says if it has rows in
+    /// `ev_key`, and is `None` if it lacks that table.
+    pub(crate) async fn collect_for(
+        &mut self,
+        file: &Connection,
+        has_keys: Option<bool>,
+        sources: &Sources<'_>,
+    ) -> Result<()> {
+        self.has_key_table = has_keys.is_some();
+        self.read_replaced().await?;
+        let is_continued = |known: &KnownSubjects| known.has_all_of(file).unwrap_or(false);
+        if has_keys != Some(true)
+            || matches!(&self.replaced, Replaced::Read { known, .. } if is_continued(known))
+        {
+            self.is_complete = true;
+        } else {
+            let found = Found { state: SavedState::of_file(&self.name), place: None };
+            let had_list = self.is_complete;
+            self.read_sources(sources, &found).await?;
+            // Only the name ties the file to those databases, and their subjects differ.
+            self.is_complete &= had_list || !matches!(self.replaced, Replaced::Read { .. });
+        }
+        self.save()
+    }
+
+    /// Adds the subjects of the present database. Fails if a later attempt may get a list that this
+    /// one has not.
+    async fn read_replaced(&mut self) -> Result<()> {
+        if !self.replaces || self.args.no_erasures {
+            return Ok(());
+        }
+        let name = &self.name;
+        let id = match self.client.digest(name, false).await {
+            Ok(digest) => Some(digest.database),
+            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {
+                self.replaced = Replaced::Lost("it was missing".into());
+                return Ok(());
+            }
             // The upload is refused too, and gets a better message.
             Err(DriverError::Sqlite { code: code::AUTH, message }) => {
-                return Ok(Some(Unread::Lost(message)));
+                self.replaced = Replaced::Lost(message);
+                return Ok(());
             }
-            Err(DriverError::Sqlite { .. }) => false,
+            Err(DriverError::Sqlite { .. }) => None,
             Err(error) => return Err(explain(error)),
         };
-        if self.does_gate_stay_closed().await {
-            return Ok(self.read_from_copy().await.err().map(|_| Unread::GateClosed));
-        }
-        if is_missing {
-            return Ok(Some(Unread::Lost("it was missing".into())));
-        }
-        let db = Cluster::new(self.client.database(&self.name));
+
         let read = async {
-            erasure::read_all(&db, &mut self.subjects).await?;
-            KnownSubjects::read(&db).await
+            let Readable { db, has_gate, .. } = &Readable::open(&self.client, name, None).await?;
+            erasure::read_all(&**db, &mut self.subjects).await?;
+            let known = KnownSubjects::read(&**db).await?;
+            anyhow::Ok(Replaced::Read { id, known, has_gate: *has_gate })
         };
-        let error = match read.await {
-            Ok(known) => {
-                self.known = Some(known);
-                return Ok(None);
-            }
-            Err(error) => error,
+        self.replaced = match read.await {
+            Ok(read) => read,
+            Err(error) if is_damage(&error.to_string()) => Replaced::Lost(error.to_string()),
+            Err(error) => return Err(unreadable(name, &error)),
         };
+        Ok(())
+    }
+
+    async fn read_sources(&mut self, sources: &Sources<'_>, found: &Found) -> Result<()> {
+        if self.args.no_erasures {
+            return Ok(());
+        }
+        let replaced = if let Replaced::Read { id, .. } = self.replaced { id } else { None };
+        match sources.read(found, replaced, &mut self.subjects).await {
+            Ok(is_complete) => self.is_complete |= is_complete,
+            Err(_) if self.args.erasures.is_some() => {}
+            Err(error) => return Err(unreadable(&found.state.name, &error)),
+        }
+        Ok(())
+    }
+
+    fn save(&mut self) -> Result<()> {
+        self.subjects.sort();
+        self.subjects.dedup();
+        if self.subjects.is_empty() {
+            return Ok(());
+        }
         let name = &self.name;
-        let why = error.to_string();
-        ensure!(
-            DAMAGED.iter().any(|words| why.contains(words)),
-            "cannot read the erasures of {name} ({why}): try again, or use --no-erasures{UNCHANGED}"
-        );
-        Ok(Some(Unread::Lost(why)))
+        let file = write_file(name, &self.subjects)
+            .map_err(|error| anyhow!("cannot save the erasures of {name} ({error})"))?;
+        let shown = file.display();
+        note(format_args!("note: {shown} keeps the erasures until {name} has them again"));
+        self.file = Some(file);
+        Ok(())
     }
 
-    /// Adds the subjects of a database that admits no SQL.
-    async fn read_from_copy(&mut self) -> Result<()> {
-        let directory = scratch::new_directory()?;
-        let path = directory.path().join("replaced.db");
-        let mut file = std::fs::File::create(&path)?;
-        let mut dump = self.client.dump(&self.name).await?;
-        while let Some(piece) = dump.piece().await? {
-            file.write_all(&piece)?;
-        }
-        drop(file);
-        let copy = db::sqlite(path, PoolOptions::default());
-        Ok(erasure::read_all(&*copy, &mut self.subjects).await?)
+    /// True if a schema gate may keep the erasures out after the upload.
+    pub(crate) fn may_meet_gate(&self) -> bool {
+        let has_gate = matches!(self.replaced, Replaced::Read { has_gate: true, .. });
+        has_gate && self.has_key_table && !self.subjects.is_empty()
     }
 
-    /// A gate closes for a moment when its database is replaced, as by the command before this one.
-    async fn does_gate_stay_closed(&self) -> bool {
-        let deadline = Instant::now() + GATE_WAIT_MAX;
-        let is_closed =
-            |gate: SchemaStatus| gate.open == 0 && gate.database.to_string() == self.name;
-        while self.client.schema().await.is_ok_and(is_closed) {
-            if Instant::now() >= deadline {
-                return true;
-            }
-            sleep(GATE_LOOK).await;
-        }
-        false
+    /// Repeats the erasures in a temporary file, which is then uploaded.
+    pub(crate) fn repeat_in(&mut self, file: &Path) -> Result<()> {
+        erase_in(file, &self.subjects)?;
+        self.is_repeated = true;
+        Ok(())
     }
 
     /// Takes the error of the upload. Keeps the file if the database may have been replaced.
@@ -246,18 +291,17 @@ impl Erasures {
         }
     }
 
-    /// Returns the cause of the warning that [`Self::repeat`] would print. `has_keys` says if the
-    /// new content has rows in `ev_key`, and is `None` if it lacks that table.
-    pub fn doubt(&self, has_keys: Option<bool>) -> Option<String> {
+    /// For an import: returns the cause of the warning that [`Self::repeat`] would print.
+    pub fn doubt(&self) -> Option<String> {
         let name = &self.name;
-        match (&self.unread, has_keys) {
-            (Some(Unread::Lost(why)), Some(true)) => Some(format!(
+        match &self.replaced {
+            _ if !self.has_key_table && self.file.is_some() => {
+                Some(format!("{name} has erasures, but the file has no table ev_key"))
+            }
+            Replaced::Lost(why) if !self.is_complete => Some(format!(
                 "the erasures of the earlier {name} are unknown, because {why}: --erasures takes a \
                  saved list"
             )),
-            (_, None) if self.file.is_some() => {
-                Some(format!("{name} has erasures, but the file has no table ev_key"))
-            }
             _ => None,
         }
     }
@@ -265,27 +309,19 @@ impl Erasures {
     /// Repeats the erasures after the upload, and removes the file.
     pub async fn repeat(&self) -> Result<()> {
         let name = &self.name;
-        if matches!(self.unread, Some(Unread::GateClosed)) {
-            note(format_args!(
-                "warning: the erasures of the earlier {name} are unknown (the schema gate was \
-                 closed), so if it has erased keys, they may work again: give a saved list to \
-                 `quire erasures repeat`"
-            ));
-        } else if let Some(Unread::Lost(why)) = &self.unread
-            && self.may_have_keys().await
-        {
-            note(format_args!(
-                "warning: the erasures of the earlier {name} are unknown ({why}), so erased \
-                     keys may work again: give a saved list to `quire erasures repeat`"
-            ));
+        if self.has_key_table && !self.is_complete {
+            self.warn_of_unknown_erasures().await;
         }
-        self.warn_of_unknown_subjects().await;
         self.warn_of_lists_left_behind();
 
         let Some(file) = &self.file else { return Ok(()) };
         let db = Cluster::new(self.client.database(name));
         let advice = self.advice(file);
-        match unless_interrupted(async { Ok(erasure::repeat(&db, &self.subjects).await?) }).await {
+        let repeat = async {
+            Ok(self.is_repeated
+                || self.has_key_table && erasure::repeat(&db, &self.subjects).await?)
+        };
+        match unless_interrupted(repeat).await {
             Ok(true) => {
                 let _ = std::fs::remove_file(file);
                 note(format_args!("note: repeated {} in {name}", count(&self.subjects)));
@@ -298,17 +334,28 @@ impl Erasures {
         Ok(())
     }
 
-    async fn warn_of_unknown_subjects(&self) {
-        let Some(known) = &self.known else { return };
+    async fn warn_of_unknown_erasures(&self) {
         let name = &self.name;
-        let db = Cluster::new(self.client.database(name).timeout(PROBE_MAX));
-        let why = match unless_interrupted(known.count_others(&db)).await {
-            Ok(0) => return,
-            Ok(others) => {
-                format!("the replaced {name} did not know {others} of the present subjects")
+        let open = || Readable::open(&self.client, name, Some(PROBE_MAX));
+        let why = match &self.replaced {
+            Replaced::Unasked => return,
+            Replaced::Lost(why) => {
+                let has_keys = async { Ok(erasure::has_keys(&*open().await?.db).await?) };
+                if !unless_interrupted(has_keys).await.unwrap_or(true) {
+                    return;
+                }
+                format!("the erasures of the earlier {name} are unknown ({why})")
             }
-            Err(_) if !self.may_have_keys().await => return,
-            Err(error) => format!("the subjects of {name} cannot be compared ({error:#})"),
+            Replaced::Read { known, .. } => {
+                let others = async { known.count_others(&*open().await?.db).await };
+                match unless_interrupted(others).await {
+                    Ok(0) => return,
+                    Ok(others) => {
+                        format!("the replaced {name} did not know {others} of the present subjects")
+                    }
+                    Err(error) => format!("the subjects of {name} cannot be compared ({error:#})"),
+                }
+            }
         };
         note(format_args!(
             "warning: {why}, so erased keys may work again: give a saved list to `quire erasures \
@@ -332,23 +379,17 @@ impl Erasures {
         }
     }
 
-    async fn may_have_keys(&self) -> bool {
-        let mut found = unless_interrupted(self.has_keys(PROBE_MAX)).await;
-        // Most databases have no keys, and an interrupt must not warn of each.
-        if found.as_ref().is_err_and(is_interruption) {
-            found = self.has_keys(LAST_PROBE_MAX).await;
-        }
-        found.unwrap_or(true)
-    }
-
-    async fn has_keys(&self, limit: Duration) -> Result<bool> {
-        let db = Cluster::new(self.client.database(&self.name).timeout(limit));
-        Ok(erasure::has_keys(&db).await?)
-    }
-
     fn advice(&self, file: &Path) -> String {
         format!("run `quire erasures repeat {} {}`", self.name, shell_word(&file.to_string_lossy()))
     }
+}
+
+/// The refusal of a restore whose erasures exist, and cannot be read.
+pub(crate) fn unreadable(name: &str, cause: &anyhow::Error) -> anyhow::Error {
+    anyhow!(
+        "cannot read the erasures of {name} ({cause:#}): try again, or use --no-erasures, with \
+         which erased keys may work again"
+    )
 }
 
 fn connect(cluster: &ClusterArgs) -> Result<Client> {

@@ -20,16 +20,19 @@ use crate::scratch;
 use quire_backup::Place;
 use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
+use quire_backup::erasures::SavedState;
 use quire_backup::history::show_time;
 use quire_backup::history::{self, AsOf, Choice, Line, Rebuilt, Survey, Unclear, Wanted};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Value;
 
 use super::time::parse_as_of;
-use crate::api::{Api, Unanswered};
+use crate::api::{Api, Unanswered, unless_refused};
 use crate::backup::keys::IdentityArgs;
 use crate::data::Functions;
+use crate::data::database::ClusterArgs;
 use crate::data::upload::{UNCHANGED, Unchanged};
+use crate::events::erasures::{Found, Sources};
 use crate::process::{note, shell_word, unless_interrupted};
 
 /// A leader may merge files while they are read. This is the most listings of one restore.
@@ -233,6 +236,23 @@ impl Source {
 /// Has the cluster complete the archive of `database`. Returns false if that is stuck.
 pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
     Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
+}
+
+/// Has the cluster complete the archives of `database`, and returns their places. There are none
+/// if it has no such archive, or only those of the databases `except`.
+pub(crate) async fn completed_places(
+    api: &Api,
+    database: &DatabaseName,
+    except: &[DatabaseId],
+) -> Result<Vec<Place>> {
+    let Some((source, _)) = unless_refused(Source::find_soon(api, database, None).await)? else {
+        return Ok(Vec::new());
+    };
+    if source.ids.is_some_and(|ids| ids.iter().all(|id| except.contains(id))) {
+        return Ok(Vec::new());
+    }
+    ensure!(!source.is_behind, "the archive lacks the last commits: see `quire archive status`");
+    Ok(source.places)
 }
 
 /// Only a running cluster can tell that the newest file is missing.
@@ -501,7 +521,7 @@ pub(crate) fn describe(rebuilt: &Rebuilt) -> String {
 
 /// `quire sql --as-of`: runs queries on a temporary copy on this machine.
 pub async fn query(
-    api: &Api,
+    cluster: &ClusterArgs,
     (database, past): (&str, &PastArgs),
     sql: &str,
     functions: Functions,
@@ -518,7 +538,8 @@ pub async fn query(
         accepts_off: false,
         keys: &keys,
     };
-    let Chosen { line, version, earlier, notes } = unless_interrupted(request.choose(api)).await?;
+    let Chosen { line, version, earlier, notes } =
+        unless_interrupted(request.choose(&cluster.api())).await?;
     let rebuilt = unless_interrupted(rebuild(&line, version, &keys, &scratch::directory())).await;
     let rebuilt = rebuilt.map_err(|error| offer_earlier(error, earlier.as_deref()))?;
     for text in notes.into_iter().chain(why_renamed(database.as_str(), &line)) {
@@ -528,6 +549,13 @@ pub async fn query(
         note(format_args!("warning: {text}"));
     }
     note(format_args!("{database} at {}", describe(&rebuilt)));
+    let sources = Sources::new(cluster, &keys)?;
+    let found = Found { state: SavedState::of_line(&line, version), place: None };
+    let erased = unless_interrupted(sources.repeat_in(rebuilt.file.path(), &found)).await;
+    erased.map_err(|error| {
+        let advice = "`quire restore --file` with --no-erasures gives the version as it was";
+        anyhow!("cannot repeat the erasures of {database} ({error:#}): {advice}")
+    })?;
     let connection =
         Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     // The file loses its name, so it does not outlive a killed command.

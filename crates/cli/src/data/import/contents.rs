@@ -9,9 +9,11 @@ use quire_schema::vector_index::CreateIndex;
 use rusqlite::Connection;
 
 use crate::data::database::explain;
+use crate::data::readable::Readable;
 use crate::output::escape::one_line;
 use quire_base::sql::lexer::quoted;
-use quire_client::{Client, DriverError, params};
+use quire_client::{Client, DriverError};
+use quire_events::db::{Database, DbError, ReadLevel, Statement};
 
 use super::report::{count_of_rows, first_rows, show_rows};
 
@@ -20,8 +22,11 @@ const TABLES: &str = r"SELECT name FROM pragma_table_list
     AND name NOT LIKE 'sqlite\_%' ESCAPE '\' AND name NOT LIKE '\_quire\_%' ESCAPE '\'
     AND name != 'quire_imports' ORDER BY name";
 
+/// A schema gate reserves the names that begin with this.
+const GATE_PREFIX: &str = "quire_";
+
 /// Lists the stored columns of a table. A generated column holds nothing that could be lost.
-const STORED_COLUMNS: &str = "SELECT name FROM pragma_table_info(?, 'main')";
+const STORED_COLUMNS: &str = "SELECT name FROM pragma_table_info(?1, 'main')";
 const FIND_COLUMN: &str =
     "SELECT 1 FROM pragma_table_xinfo(?, 'main') WHERE name = ? COLLATE NOCASE";
 
@@ -104,12 +109,17 @@ pub(super) enum Present {
     Missing,
     /// The node refuses to say if there is one. It will refuse the import too, and give the reason.
     Hidden(DriverError),
-    /// It is damaged, or its schema gate is closed.
+    /// It is damaged.
     Unread,
     /// The file has each of its tables and columns, and has rows in the tables that have some now.
     Covered,
     /// The file lacks these tables or columns, or all rows of these tables.
     Larger(String),
+}
+
+async fn texts(db: &dyn Database, query: Statement) -> Result<Vec<String>, DbError> {
+    let rows = db.read(ReadLevel::Linearizable, query).await?;
+    rows.into_iter().map(|mut row| row.take(0)).collect()
 }
 
 /// `client` must not create databases.
@@ -120,31 +130,30 @@ pub(super) async fn compare(client: &Client, name: &str, file: &Connection) -> R
         Err(error @ DriverError::Sqlite { .. }) => return Ok(Present::Hidden(error)),
         Err(error) => return Err(explain(error)),
     }
-    if client
-        .schema()
-        .await
-        .is_ok_and(|gate| gate.open == 0 && gate.database.as_str() == Some(name))
-    {
-        return Ok(Present::Unread);
-    }
 
-    let database = client.database(name).timeout(READ_MAX);
-    let (Ok(present), Ok(brought)) = (database.query_as::<String>(TABLES, ()).await, tables(file))
+    let Ok(Readable { db, has_gate, .. }) = &Readable::open(client, name, Some(READ_MAX)).await
     else {
         return Ok(Present::Unread);
     };
+    let (Ok(mut present), Ok(brought)) = (texts(&**db, Statement::new(TABLES)).await, tables(file))
+    else {
+        return Ok(Present::Unread);
+    };
+    // A gate makes its own tables again.
+    present.retain(|table| !has_gate || !table.starts_with(GATE_PREFIX));
+
     let mut lost = Vec::new();
     for table in present {
         if !brought.iter().any(|it| it.eq_ignore_ascii_case(&table)) {
             lost.push(table);
         } else if has_rows(file, &table) == Some(false) {
-            match database.query(&any_row(&table), params![]).await {
-                Ok(found) if found.rows.is_empty() => {}
+            match db.read(ReadLevel::Linearizable, Statement::new(any_row(&table))).await {
+                Ok(found) if found.is_empty() => {}
                 Ok(_) => lost.push(format!("the rows of {table}")),
                 Err(_) => lost.push(format!("any rows of {table}, which cannot be read")),
             }
         } else {
-            match database.query_as::<String>(STORED_COLUMNS, (table.as_str(),)).await {
+            match texts(&**db, Statement::new(STORED_COLUMNS).bind(&table)).await {
                 Ok(mut columns) => {
                     columns.retain(|column| !has_column(file, &table, column));
                     lost.extend(columns.iter().map(|it| format!("the column {it} of {table}")));

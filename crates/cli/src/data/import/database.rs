@@ -3,6 +3,7 @@
 //! *Invariant*: all warnings are printed before the first page is sent. No message suggests
 //! `--replace` for a file that lacks tables of the present database.
 
+use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -10,10 +11,11 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 
 use crate::data::Functions;
-use crate::data::upload::{UNCHANGED, upload};
-use crate::events::erasures::Erasures;
+use crate::data::upload::{UNCHANGED, Unchanged, upload};
+use crate::events::erasures::{Erasures, Sources};
 use crate::output::escape;
 use crate::process::{note, remember_interruption, say, unless_interrupted};
+use quire_backup::encryption::Identities;
 use quire_base::phrases::NAME_TAKEN;
 use quire_client::ImportTarget;
 
@@ -52,10 +54,16 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
         contents::show(source.sqlite(), !args.no_check, &mut escape::stdout())?;
     }
 
+    let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, args.replace)?;
+    let no_keys = Identities::default();
+    let sources = Sources::new(&args.cluster, &no_keys)?;
+    let has_keys = contents::has_rows(source.sqlite(), "ev_key");
+    let collect = erasures.collect_for(source.sqlite(), has_keys, &sources);
+    unless_interrupted(async { Ok(collect.await.map_err(Unchanged)?) }).await?;
+
     // The erasures warn by themselves after the import. That is too late for these two options.
-    let erasures = Erasures::save(&args.cluster, name, &args.repeat, args.replace).await?;
     if (args.run.dry_run || args.run.strict)
-        && let Some(doubt) = erasures.doubt(contents::has_rows(source.sqlite(), "ev_key"))
+        && let Some(doubt) = erasures.doubt()
     {
         findings.push(Finding::new(Remark::Erasures, &doubt));
     }
@@ -70,6 +78,12 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
         return Ok(());
     }
 
+    if erasures.may_meet_gate() {
+        let erased = temporary.path().join("erased.db");
+        source = with_erasures(source, &erased, &mut erasures, functions)
+            .map_err(|error| erasures.abandon(Unchanged(error).into()))?;
+    }
+
     let target = ImportTarget {
         name: name.into(),
         page_size: source.page_size,
@@ -82,6 +96,22 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     let bytes = uploaded.map_err(|error| erasures.abandon(error))?;
     say(format_args!("{name}: imported {}", ByteSize(bytes)));
     erasures.repeat().await
+}
+
+/// Copies `source` to the temporary path `copy`, and repeats the erasures there.
+fn with_erasures(
+    mut source: Source,
+    copy: &Path,
+    erasures: &mut Erasures,
+    functions: Functions,
+) -> Result<Source> {
+    let mut file = std::fs::File::create(copy)?;
+    while let Some(pages) = source.next()? {
+        file.write_all(&pages)?;
+    }
+    drop(file);
+    erasures.repeat_in(copy)?;
+    Source::open(copy, &name_of(copy), &copy.with_extension("2"), functions)
 }
 
 /// Fails if the name is taken, and warns of what a replacement loses. Returns true if there is a

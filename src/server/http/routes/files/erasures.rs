@@ -1,11 +1,18 @@
-//! Repeats the erasures of a database that an upload replaces, because the upload may have the keys
-//! of subjects that were erased after it was made.
+//! Repeats the erasures that came after the content of an upload, which may still have their keys.
 //!
-//! *Invariant*: an erasure that was read is either repeated, or listed in the answer. A list that
-//! cannot be read stops no upload, which may be the cure for that database.
+//! *Invariant*: an erasure that was read is either repeated, or listed in the answer. A missing or
+//! damaged database stops no upload, which may be the cure for it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::{Result, anyhow};
+
+use crate::backup::history;
+use crate::member::{Member, archives, naming, origins};
+use quire_backup::erasures::{Knowledge, Live, SavedState, is_damage, shows_key_table};
+use quire_backup::owner::cluster_name;
+use quire_base::{DatabaseId, Freshness};
 use quire_client::Client;
 use quire_events::db::Cluster;
 use quire_events::erasure;
@@ -18,16 +25,90 @@ const PROBE_MAX: Duration = Duration::from_secs(10);
 pub(super) struct Erasures {
     client: Client,
     name: String,
+    replaces: bool,
+    state: SavedState,
+    /// True once the new content has shown the table of the keys.
+    has_key_table: bool,
     subjects: Vec<String>,
     /// Why `subjects` may be incomplete.
-    unread: Option<erasure::Error>,
+    unread: Option<String>,
 }
 
 impl Erasures {
-    pub(super) async fn read(client: Client, name: String) -> Erasures {
-        let mut subjects = Vec::new();
-        let read = erasure::read_all(&Cluster::new(client.database(&name)), &mut subjects).await;
-        Erasures { client, name, subjects, unread: read.err() }
+    pub(super) fn new(client: Client, name: String, replaces: bool, state: SavedState) -> Erasures {
+        let (subjects, unread) = (Vec::new(), None);
+        Erasures { client, name, replaces, state, has_key_table: false, subjects, unread }
+    }
+
+    pub(super) fn inspect(&mut self, pages: &[u8]) {
+        self.has_key_table = self.has_key_table || shows_key_table(pages);
+    }
+
+    /// Collects the erasures after the last page. Fails if some exist, and cannot be read.
+    pub(super) async fn collect(&mut self, member: &Arc<Member>) -> Result<()> {
+        let read = self.read(member).await;
+        self.subjects.sort();
+        self.subjects.dedup();
+        read.map_err(|error| {
+            anyhow!(
+                "cannot read the erasures of {} ({error:#}): try again, or use ?no_erasures, with \
+                 which erased keys may work again",
+                self.state.name
+            )
+        })
+    }
+
+    async fn read(&mut self, member: &Arc<Member>) -> Result<()> {
+        if !self.replaces && !self.has_key_table {
+            return Ok(());
+        }
+        member.check_level(Freshness::default()).await?;
+        let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
+        clusters.extend(naming::clusters(member).await?.into_iter().map(|(cluster, _)| cluster));
+        let is_own = |cluster: &str| clusters.iter().any(|it| it == cluster);
+        let imports = origins::from_id(member, 0).await?;
+
+        let mut read: Vec<DatabaseId> = Vec::new();
+        let mut is_complete = false;
+        self.unread = self.replaces.then(|| "it was missing".to_owned());
+        for store in member.catalog().all().into_iter().filter(|it| !it.name().is_hidden()) {
+            let (name, id) = (store.name(), store.id());
+            let is_imported = imports.get(&id).is_some_and(|it| !it.is_copy);
+            let lineage = imports.get(&id).and_then(|it| it.lineage.as_deref());
+            let live = Live { name: name.as_str(), id, is_imported, lineage };
+            let knowledge = self.state.known_to(&live, is_own);
+            let is_replaced = self.replaces && live.name == self.name;
+            if !is_replaced && (knowledge == Knowledge::Nothing || !self.has_key_table) {
+                continue;
+            }
+
+            let database = Cluster::new(self.client.database(live.name));
+            let damage = match erasure::read_all(&database, &mut self.subjects).await {
+                Ok(()) => None,
+                Err(error) if is_damage(&error.to_string()) => Some(error.to_string()),
+                Err(error) => return Err(error.into()),
+            };
+            if damage.is_none() {
+                read.push(id);
+                is_complete |= knowledge == Knowledge::All;
+            }
+            if is_replaced {
+                self.unread = damage;
+            }
+        }
+
+        let id = self.state.id_in(is_own);
+        let mut archived = archives::list(member).await?;
+        archived.retain(|it| it.database == self.state.name || Some(it.id) == id);
+        archived.retain(|it| !read.contains(&it.id));
+        if self.has_key_table && !is_complete && !archived.is_empty() {
+            let subjects;
+            (subjects, is_complete) =
+                history::erasures::read(member, self.state.clone(), archived, read).await?;
+            self.subjects.extend(subjects);
+        }
+        self.unread.take_if(|_| is_complete || !self.has_key_table);
+        Ok(())
     }
 
     /// Erases the subjects in the new content, and notes the result in `answer`.

@@ -1,0 +1,188 @@
+//! Asks for the erasures that came after a saved state: first the live databases, then the ends of
+//! the archives, and last the later backups.
+//!
+//! *Invariant*: a source that exists and cannot be read is an error.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use tokio::sync::{Mutex, OnceCell};
+
+use quire_backup::Place;
+use quire_backup::encryption::Identities;
+use quire_backup::erasures::{self, Knowledge, Live, SavedState};
+use quire_backup::history::Survey;
+use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
+use quire_client::{Client, DriverError};
+use quire_events::erasure;
+
+use super::{connect, count};
+use crate::api::answers::Listed;
+use crate::api::{Api, Unanswered, unless_refused};
+use crate::backup::history::past;
+use crate::backup::identity::Identity;
+use crate::data::database::ClusterArgs;
+use crate::data::readable::Readable;
+use crate::data::sets;
+use crate::process::note;
+use crate::scratch;
+
+/// One command's sources. Each is listed at most once, however many databases come back.
+pub(crate) struct Sources<'a> {
+    api: Api,
+    client: Client,
+    keys: &'a Identities,
+    /// `None` within if the command needs no cluster, and none answers.
+    running: OnceCell<Option<Running>>,
+    surveys: Mutex<BTreeMap<String, Survey>>,
+}
+
+struct Running {
+    identity: Identity,
+    databases: Vec<Listed>,
+}
+
+/// A saved state, and where it was found.
+pub(crate) struct Found {
+    pub state: SavedState,
+    /// The directory of backups or archives, unless only the running cluster has named it.
+    pub place: Option<Place>,
+}
+
+impl<'a> Sources<'a> {
+    pub(crate) fn new(cluster: &ClusterArgs, keys: &'a Identities) -> Result<Sources<'a>> {
+        let (api, client) = (cluster.api(), connect(cluster)?);
+        Ok(Sources { api, client, keys, running: OnceCell::new(), surveys: Mutex::default() })
+    }
+
+    /// Repeats the later erasures in a temporary file with the state `found`.
+    pub(crate) async fn repeat_in(&self, file: &Path, found: &Found) -> Result<()> {
+        // A file with a damaged schema shows no keys either, and must still come back.
+        if !erasures::has_key_table(file).unwrap_or(false) {
+            return Ok(());
+        }
+        let running = async || match self.read_running().await {
+            Err(error) if error.is::<Unanswered>() && found.place.is_some() => Ok(None),
+            read => read,
+        };
+        self.running.get_or_try_init(running).await?;
+
+        let mut subjects = Vec::new();
+        self.read(found, None, &mut subjects).await?;
+        subjects.sort();
+        subjects.dedup();
+        if !subjects.is_empty() {
+            erasures::erase_in(file, &subjects)?;
+            note(format_args!("note: repeated {} of {}", count(&subjects), found.state.name));
+        }
+        Ok(())
+    }
+
+    /// Adds the subjects. The caller has those of the database `replaced`. Returns true if no later
+    /// erasure can be missing.
+    pub(super) async fn read(
+        &self,
+        Found { state, place }: &Found,
+        replaced: Option<DatabaseId>,
+        subjects: &mut Vec<String>,
+    ) -> Result<bool> {
+        let running = self.running.get_or_try_init(|| self.read_running()).await?;
+        let mut read = Vec::from_iter(replaced);
+        let mut places = Vec::from_iter(place.clone());
+        let mut own = "";
+        let mut own_places = Vec::new();
+        if let Some(running) = running {
+            if self.read_live(running, state, &mut read, subjects).await? {
+                return Ok(true);
+            }
+            own = &running.identity.cluster;
+            let name = DatabaseName::new(&state.name)?;
+            own_places = past::completed_places(&self.api, &name, &read).await?;
+            places.extend(own_places.iter().cloned());
+        }
+        places.sort_by_key(Place::to_string);
+        places.dedup_by_key(|it| it.to_string());
+
+        let scratch = (self.keys, &*scratch::directory());
+        let mut is_complete = false;
+        let mut surveys = self.surveys.lock().await;
+        for place in &places {
+            let survey = match surveys.entry(place.to_string()) {
+                Entry::Occupied(known) => known.into_mut(),
+                Entry::Vacant(new) => new.insert(Survey::read(place, None).await?),
+            };
+            ensure!(
+                own_places.iter().all(|it| it.to_string() != place.to_string())
+                    || survey.lines.iter().any(|it| it.cluster() == own),
+                "the cluster archives {} to {place}, but this machine does not see those files",
+                state.name
+            );
+            is_complete |= state.read_archived(survey, (own, &read), scratch, subjects).await?;
+        }
+        if let Some(place) = place {
+            state.read_backed_up(place, scratch, subjects).await?;
+        }
+        Ok(is_complete)
+    }
+
+    async fn read_running(&self) -> Result<Option<Running>> {
+        let Some(identity) = unless_refused(Identity::read(&self.api).await)? else {
+            return Ok(None);
+        };
+        let listed = unless_refused(sets::list(&self.api, &DatabaseSet::all()).await)?;
+        Ok(Some(Running { identity, databases: listed.flatten().unwrap_or_default() }))
+    }
+
+    /// Adds the subjects of the databases that continue `state`, and their ids to `read`. Returns
+    /// true if one of them knows all erasures.
+    async fn read_live(
+        &self,
+        running: &Running,
+        state: &SavedState,
+        read: &mut Vec<DatabaseId>,
+        subjects: &mut Vec<String>,
+    ) -> Result<bool> {
+        let mut is_complete = false;
+        for Listed { name, id, import, .. } in &running.databases {
+            let is_imported = import.as_ref().is_some_and(|it| !it.is_copy);
+            let lineage = import.as_ref().and_then(|it| it.lineage.as_deref());
+            let live = Live { name, id: *id, is_imported, lineage };
+            let knowledge = state.known_to(&live, |cluster| running.identity.continues(cluster));
+            if knowledge == Knowledge::Nothing {
+                continue;
+            }
+            if !read.contains(id) && self.read_database(name, *id, subjects).await? {
+                read.push(*id);
+            }
+            is_complete |= knowledge == Knowledge::All && read.contains(id);
+        }
+        Ok(is_complete)
+    }
+
+    /// Returns false if the database is damaged, or has lost its name since the listing.
+    async fn read_database(
+        &self,
+        name: &str,
+        id: DatabaseId,
+        subjects: &mut Vec<String>,
+    ) -> Result<bool> {
+        let mut found = Vec::new();
+        let read = async {
+            let readable = Readable::open(&self.client, name, None).await?;
+            anyhow::Ok(erasure::read_all(&*readable.db, &mut found).await?)
+        };
+        let read = read.await;
+        match self.client.digest(name, false).await {
+            Ok(digest) if digest.database == id => {}
+            Ok(_) | Err(DriverError::Sqlite { .. }) => return Ok(false),
+            Err(error) => return Err(error.into()),
+        }
+        subjects.extend(found);
+        match read {
+            Err(error) if erasures::is_damage(&error.to_string()) => Ok(false),
+            read => read.map(|()| true),
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Reads the erasures at the end of an archive, for an upload of an earlier state of its database.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+
+use super::requests::ReplayTurn;
+use super::waiting::LOOK;
+use crate::member::Member;
+use crate::member::archives::Archive;
+use quire_backup::Place;
+use quire_backup::encryption::Identities;
+use quire_backup::erasures::SavedState;
+use quire_backup::history::{Directory, Line, Survey, directory_of};
+use quire_backup::owner::cluster_name;
+use quire_base::DatabaseId;
+
+/// Longest wait for the leader to archive the last commits of a dropped database.
+const END_MAX: Duration = Duration::from_secs(10);
+
+/// Returns the subjects that `archives` have erased after `state`, and whether no later erasure can
+/// be missing. The caller has those of the databases `read`.
+pub(crate) async fn read(
+    member: &Arc<Member>,
+    state: SavedState,
+    archives: Vec<Archive>,
+    read: Vec<DatabaseId>,
+) -> Result<(Vec<String>, bool)> {
+    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+    if let Some(last) = archives.last().filter(|it| member.catalog().by_id(it.id).is_none()) {
+        let directory = directory_of(&Place::parse(&last.destination).await?, &cluster, last.id);
+        let ended = async {
+            while !Directory::list(directory.clone()).await?.lines().iter().any(Line::is_dropped) {
+                tokio::time::sleep(LOOK).await;
+            }
+            anyhow::Ok(())
+        };
+        let ended = tokio::time::timeout(END_MAX, ended).await.ok();
+        ended.context("the archive lacks the last commits")??;
+    }
+
+    let turn = ReplayTurn::wait(member).await.context("other replays take too long")?;
+    let directory = quire_backup::scratch::directory(Some(&member.config().data_dir));
+    let destinations = BTreeSet::from_iter(archives.into_iter().map(|it| it.destination));
+    let replay = move || async move {
+        let scratch = (&Identities::default(), &*directory);
+        let (mut subjects, mut is_complete) = (Vec::new(), false);
+        for destination in destinations {
+            let survey = Survey::read(&Place::parse(&destination).await?, None).await?;
+            is_complete |=
+                state.read_archived(&survey, (&cluster, &read), scratch, &mut subjects).await?;
+        }
+        anyhow::Ok((subjects, is_complete))
+    };
+    turn.run(replay).await?
+}
