@@ -26,6 +26,7 @@ use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{Answer, BACKUP, Problem, json};
 use crate::server::http::request::HttpRequest;
 use erasures::Erasures;
+use quire_backup::erasures::SavedState;
 use quire_backup::stream::{BackupDecoder, BackupEncoder, Collected};
 use quire_backup::{self as backup, Header};
 use quire_base::memory::Held;
@@ -167,7 +168,8 @@ pub(super) async fn put_file(call: HttpRequest) -> Answer {
     };
     let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
-    upload(&call, target, None, Box::pin(futures::stream::try_unfold((file, 0), next))).await
+    let pages = Box::pin(futures::stream::try_unfold((file, 0), next));
+    upload(&call, target, SavedState::of_file(name.as_str()), None, pages).await
 }
 
 /// Returns the page size and the number of pages of the file that begins with `start`.
@@ -205,7 +207,9 @@ pub(super) async fn put_backup(call: HttpRequest) -> Answer {
     };
     let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
     let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
-    upload(&call, target, Some(digest), Box::pin(futures::stream::try_unfold(decoder, next))).await
+    let state = SavedState::of_backup(&decoder.header);
+    let pages = Box::pin(futures::stream::try_unfold(decoder, next));
+    upload(&call, target, state, Some(digest), pages).await
 }
 
 /// Makes a new database with the content of one version. This member keeps that version until the
@@ -240,7 +244,8 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
     // The digest proves that the copy is the same. It need not be any better than its source.
     let name = format!("{to}{}", origins::COPY).as_str().into();
     let target = ImportTarget { name, page_size, pages, replace: false, check: false };
-    let mut copied = match import(&call, target, Some(digest), Box::pin(pieces(snapshot))).await {
+    let pages = Box::pin(pieces(snapshot));
+    let mut copied = match import(&call, target, None, Some(digest), pages).await {
         // Another client has taken the name meanwhile. A copy has no option to replace.
         Err(problem) if problem.message.contains(NAME_TAKEN) => return Err(taken()),
         Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
@@ -290,20 +295,22 @@ fn explain(error: DriverError) -> Problem {
 async fn upload(
     call: &HttpRequest,
     target: ImportTarget,
+    state: SavedState,
     digest: Option<u128>,
     pages: Pieces,
 ) -> Answer {
-    Ok(json(&import(call, target, digest, pages).await?))
+    let state = (!call.flag("no_erasures")?).then_some(state);
+    Ok(json(&import(call, target, state, digest, pages).await?))
 }
 
-/// Imports `pages` as a client of the leader.
+/// Imports `pages` as a client of the leader. With their `state`, it repeats the later erasures.
 async fn import(
     call: &HttpRequest,
     target: ImportTarget,
+    state: Option<SavedState>,
     digest: Option<u128>,
     pages: Pieces,
 ) -> Result<Imported, Problem> {
-    let repeats_erasures = target.replace && !call.flag("no_erasures")?;
     let call = call.clone();
     // In a task of its own: if the client leaves, an unfinished import is removed at once, and a
     // finished one still gets its erasures.
@@ -315,13 +322,11 @@ async fn import(
         let options = Options { dial, call_timeout: STEP_MAX, create: false, ..Options::default() };
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
-        let erasures = match repeats_erasures {
-            true => Some(Erasures::read(client.clone(), target.name.to_string()).await),
-            false => None,
-        };
+        let mut erasures = state
+            .map(|it| Erasures::new(client.clone(), target.name.to_string(), target.replace, it));
 
         let mut import = client.import(target).await.map_err(explain)?;
-        let sent = send(&call, &mut import, digest, pages).await;
+        let sent = send(&call, &mut import, erasures.as_mut(), digest, pages).await;
         if sent.is_err() {
             // If this fails, the leader removes the import after `timeouts.import`.
             let _ = import.cancel().await;
@@ -340,12 +345,19 @@ async fn import(
 async fn send(
     call: &HttpRequest,
     import: &mut Import,
+    mut erasures: Option<&mut Erasures>,
     digest: Option<u128>,
     mut pages: Pieces,
 ) -> Result<Option<String>, Problem> {
     while let Some(piece) = pages.try_next().await.map_err(refused)? {
         call.client.check(Need::ADMIN)?;
+        if let Some(erasures) = &mut erasures {
+            erasures.inspect(&piece);
+        }
         import.send(piece).await.map_err(explain)?;
+    }
+    if let Some(erasures) = erasures {
+        erasures.collect(call.member()).await.map_err(refused)?;
     }
     let finished = match digest {
         Some(_) => import.finish_leniently(digest).await,
