@@ -28,9 +28,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::api::Api;
 use crate::backup::history::past;
 use crate::data::Functions;
+use crate::data::database::ClusterArgs;
 use crate::output::escape;
 use crate::output::table::Output;
 
@@ -54,10 +54,10 @@ pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitC
     };
     let out = escape::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());
     if args.past.as_of.is_some() {
-        let api = Api { addresses: args.server.addresses(), timeout: args.timeout };
+        let cluster = ClusterArgs { server: args.server.clone(), timeout: args.timeout };
         let mut output = Output::new(out, args.mode);
         output.style.guards_formulas = args.guard_formulas;
-        past::query(&api, (&args.database, &args.past), &text, functions, &mut output).await?;
+        past::query(&cluster, (&args.database, &args.past), &text, functions, &mut output).await?;
         return Ok(ExitCode::SUCCESS);
     }
     let mut shell = Shell::new(args, out)?;

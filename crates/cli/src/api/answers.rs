@@ -133,10 +133,11 @@ pub(crate) struct Listed {
     pub is_unwritten: bool,
 }
 
-/// Both are `None` unless a restore has made the database.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Import {
+    pub is_copy: bool,
+    /// These two are `None` unless a restore has made the database.
     pub source: Option<String>,
     pub lineage: Option<String>,
 }

@@ -3,7 +3,7 @@
 pub(crate) mod backups;
 mod brief;
 pub mod history;
-mod identity;
+pub(crate) mod identity;
 pub mod keys;
 pub(crate) mod restore;
 mod room;

@@ -31,7 +31,7 @@ use crate::backup::history::settings::{self, Changes};
 use crate::backup::room::{AT_ONCE, Room};
 use crate::data::sets::{progress_bar, some_of};
 use crate::data::upload::{Unchanged, UnknownOutcome, is_interruption};
-use crate::events::erasures::Unrepeated;
+use crate::events::erasures::{Sources, Unrepeated};
 use crate::process::{note, say, unless_interrupted};
 
 /// Imports that run at the same time. Other clients may need the rest.
@@ -44,6 +44,7 @@ struct Applier<'a> {
     keys: &'a Identities,
     api: Api,
     client: Client,
+    erasures: Sources<'a>,
     room: Room,
     uploads: Semaphore,
     /// Set after a signal, or when the cluster is gone. No further database begins then.
@@ -68,6 +69,7 @@ pub(super) async fn apply(
         keys,
         api: request.args.cluster.api(),
         client: request.args.cluster.client()?,
+        erasures: Sources::new(&request.args.cluster, keys)?,
         room: Room::new(),
         uploads: Semaphore::new(UPLOADS_MAX),
         is_over: Cell::new(false),

@@ -9,12 +9,14 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use futures::future::OptionFuture;
 use hyper::Method;
 use serde_json::Value as Json;
 use tempfile::NamedTempFile;
 
+use quire_backup::erasures::{SavedState, place_of_backup};
 use quire_backup::history::Rebuilt;
-use quire_backup::{BackupReader, Header};
+use quire_backup::{BackupReader, Header, Place};
 use quire_client::side_files::check_none_beside;
 use quire_client::wire::code;
 use quire_client::{DriverError, ImportTarget};
@@ -27,7 +29,7 @@ use crate::backup::history::past::{self, describe};
 use crate::backup::keys::persist;
 use crate::data::settings::Settings;
 use crate::data::upload::{Restored, is_interruption, upload};
-use crate::events::erasures::Erasures;
+use crate::events::erasures::{Erasures, Found, unreadable};
 use crate::process::unless_interrupted;
 use crate::scratch;
 
@@ -93,7 +95,13 @@ impl Applier<'_> {
         let name = &saved.name;
         outcome.line = match &args.file {
             _ if args.dry_run => unless_interrupted(self.preview(saved, content)).await?,
-            Some(path) => unless_interrupted(save(content, path)).await?,
+            Some(path) => {
+                let what = content.describe();
+                let file = unless_interrupted(self.file_of(saved, content, path)).await?;
+                check_none_beside(path)?;
+                persist(file, path).with_context(|| format!("cannot write {}", path.display()))?;
+                format!("{}: restored {what}", path.display())
+            }
             None => {
                 let _upload = self.uploads.acquire().await?;
                 if self.is_over.get() {
@@ -128,8 +136,45 @@ impl Applier<'_> {
         }
     }
 
+    /// Returns what leads to the erasures that came after the saved version.
+    async fn found(&self, saved: &Saved, content: &Content) -> Result<Found> {
+        Ok(match (&saved.files, content) {
+            (Files::Line { line, .. }, _) => {
+                let place = OptionFuture::from(self.request.place.map(Place::parse)).await;
+                Found { state: SavedState::of_line(line, saved.version), place: place.transpose()? }
+            }
+            (Files::Backup { file, .. }, Content::Backup(reader)) => Found {
+                state: SavedState::of_backup(reader.header()),
+                place: place_of_backup(file),
+            },
+            (Files::Backup { .. }, Content::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
+        })
+    }
+
+    /// Returns a temporary file beside `path`, in which the later erasures are repeated.
+    async fn file_of(&self, saved: &Saved, content: Content, path: &Path) -> Result<NamedTempFile> {
+        let found = self.found(saved, &content).await?;
+        let cannot_write = || format!("cannot write {}", path.display());
+        let file = match content {
+            Content::Rebuilt(rebuilt, _) => rebuilt.file,
+            Content::Backup(mut reader) => {
+                let mut file =
+                    NamedTempFile::new_in(directory_of(path)).with_context(cannot_write)?;
+                while let Some(pages) = reader.next().await? {
+                    file.write_all(&pages).with_context(cannot_write)?;
+                }
+                file
+            }
+        };
+        if !self.request.args.repeat.no_erasures {
+            let repeated = self.erasures.repeat_in(file.path(), &found).await;
+            repeated.map_err(|error| unreadable(&found.state.name, &error))?;
+        }
+        Ok(file)
+    }
+
     /// For a dry run: checks all that the import would read, and says what it would do.
-    async fn preview(&self, saved: &Saved, content: Content) -> Result<String> {
+    async fn preview(&self, saved: &Saved, mut content: Content) -> Result<String> {
         let args = self.request.args;
         let (_, pages, _) = content.shape();
         let from = match &saved.files {
@@ -137,15 +182,19 @@ impl Applier<'_> {
             Files::Line { line, .. } => format!("line {} ({})", line.name, line.describe()),
         };
         let what = format!("{}, {pages} pages, from {from}", content.describe());
-        if let Content::Backup(reader) = content {
-            reader.verify().await?;
-        }
         if let Some(path) = &args.file {
+            self.file_of(saved, content, path).await?;
             return Ok(format!("{}: would be written with {what}", path.display()));
         }
 
         let name = saved.name.as_str();
-        Erasures::save(&args.cluster, name, &args.repeat, args.replace).await?.discard();
+        let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, args.replace)?;
+        let found = self.found(saved, &content).await?;
+        while let Some(pages) = content.next().await? {
+            erasures.follow(Some(&pages), &self.erasures, &found).await?;
+        }
+        erasures.follow(None, &self.erasures, &found).await?;
+        erasures.discard();
         Ok(match self.running.databases.get(name) {
             Some(present) => format!(
                 "{name}: would replace its version {} ({} pages) with {what}",
@@ -161,7 +210,8 @@ impl Applier<'_> {
         let name = saved.name.as_str();
         let settings_before = self.read_replaced_settings(name).await;
         // Also where nothing is replaced, the restored state may precede an erasure.
-        let erasures = Erasures::save(&args.cluster, name, &args.repeat, true).await?;
+        let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, true)?;
+        let found = self.found(saved, &content).await?;
 
         let (page_size, pages, digest) = content.shape();
         let check = !args.no_check;
@@ -172,6 +222,7 @@ impl Applier<'_> {
         // The check comes after the last page, just before the database is replaced.
         let next = async || {
             let pages = content.next().await?;
+            erasures.follow(pages.as_deref(), &self.erasures, &found).await?;
             if pages.is_none() {
                 self.check_holder(name).await?;
             }
@@ -259,22 +310,4 @@ impl Applier<'_> {
         };
         now.changes_since(before).into_iter().map(describe).collect()
     }
-}
-
-async fn save(content: Content, path: &Path) -> Result<String> {
-    let what = content.describe();
-    let cannot_write = || format!("cannot write {}", path.display());
-    let file = match content {
-        Content::Rebuilt(rebuilt, _) => rebuilt.file,
-        Content::Backup(mut reader) => {
-            let mut file = NamedTempFile::new_in(directory_of(path)).with_context(cannot_write)?;
-            while let Some(pages) = reader.next().await? {
-                file.write_all(&pages).with_context(cannot_write)?;
-            }
-            file
-        }
-    };
-    check_none_beside(path)?;
-    persist(file, path).with_context(cannot_write)?;
-    Ok(format!("{}: restored {what}", path.display()))
 }
