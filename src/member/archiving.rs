@@ -122,6 +122,10 @@ pub(crate) struct ArchiveState {
     /// Numbers of the last request to look for lost files, and of the last one that was met.
     pub checks_asked: u64,
     pub checks_done: u64,
+    /// The same for requests to write a new backup, and the last one whose look has failed.
+    pub backups_asked: u64,
+    pub backups_done: u64,
+    pub backups_failed: u64,
 }
 
 impl ArchiveState {
@@ -135,6 +139,12 @@ impl ArchiveState {
     pub(crate) fn ask_for_check(&mut self) -> u64 {
         self.checks_asked += 1;
         self.checks_asked
+    }
+
+    /// Returns the number of the request.
+    pub(crate) fn ask_for_backup(&mut self) -> u64 {
+        self.backups_asked += 1;
+        self.backups_asked
     }
 
     /// Returns how long commits may have waited, other than for their turn.

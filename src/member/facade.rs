@@ -300,8 +300,8 @@ impl Member {
         pub async fn wait_for_leader(&self, limit: Duration);
         /// Returns how many times the proposer has checked a database for new deltas.
         pub fn proposer_looks(&self) -> u64;
-        /// Returns true if this member would accept a handover of leadership.
-        pub fn may_lead(&self) -> bool;
+        /// Returns why this member would refuse a handover of leadership, if it would.
+        pub fn why_unfit(&self) -> Option<&'static str>;
         /// Returns true while this member avoids leadership because one of its copies is damaged.
         pub fn has_damaged_copy(&self) -> bool;
         /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.

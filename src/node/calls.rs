@@ -467,8 +467,9 @@ impl PeerHooks for Hooks {
         Ok(Box::new(IncomingSink::new(member.catalog().clone())))
     }
 
-    fn may_lead(&self) -> bool {
-        self.member.get().and_then(Weak::upgrade).is_some_and(|member| member.may_lead())
+    fn why_unfit(&self) -> Option<&'static str> {
+        let member = self.member.get().and_then(Weak::upgrade);
+        member.map_or(Some("this node is starting or stopping"), |member| member.why_unfit())
     }
 
     fn knows(&self, command: &Command) -> bool {

@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::status::{self, Status};
-use super::waiting::{LOOK, flush_all, listed, named, refuse, state_of, while_leading};
+use super::waiting::{LOOK, flush_all, listed, named, refuse, running, state_of, while_leading};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
 use crate::member::{ArchiveState, Failure, Member};
@@ -50,6 +50,40 @@ pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<F
     let all = named(member, name).await?;
     flush_all(member, &all).await?;
     Ok(Flushed::of(member, all))
+}
+
+/// Adds a backup to the archive, so that its later versions need none of its present files. Waits for
+/// as long as that takes.
+pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
+    let id = member.existing(name).await?.id();
+    let mut all = named(member, name).await?;
+    all.retain(|it| it.id == id);
+
+    for archive in &all {
+        // A look judges the files up to the archive's version, so that must be the present one.
+        flush_all(member, std::slice::from_ref(archive)).await?;
+        let state = state_of(member, archive).await?;
+        let mut asked = 0;
+        state.send_modify(|state| asked = state.ask_for_backup());
+
+        while state.borrow().backups_done < asked {
+            member.leading_term()?;
+            if !running(member, archive).is_some_and(|it| Arc::ptr_eq(&it, &state)) {
+                return refuse("the archive's setting has changed meanwhile: try again");
+            }
+            let error = {
+                let state = state.borrow();
+                let of_look = state.upkeep_error.clone().filter(|_| state.backups_failed >= asked);
+                let dropped = || state.is_dropped.then(|| format!("{name} was dropped meanwhile"));
+                of_look.or_else(|| state.error.clone()).or_else(dropped)
+            };
+            if let Some(error) = error {
+                return refuse(format!("the archive has no new backup: {error}"));
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+    Ok(())
 }
 
 /// Like [`flush`], for the archives of a set, and those of the users and settings.

@@ -138,20 +138,26 @@ impl Upkeep {
             let began = Instant::now();
             let deadline = |pause: Duration| began + pause.min(keep / 4);
             let seen_version = self.state.borrow().version;
+            let asked = self.state.borrow().backups_asked;
 
             let looked = self.look(run, &mut mark_renewed_at).await;
             let error = looked.as_ref().err().map(|error| format!("{error:#}"));
-            self.state.send_modify(|state| state.upkeep_error = error);
+            self.state.send_modify(|state| {
+                if error.is_some() {
+                    state.backups_failed = asked;
+                }
+                state.upkeep_error = error;
+            });
             let Ok(file_count) = looked else {
                 tokio::time::sleep(PAUSE_AFTER_ERROR.min(keep / 4)).await;
                 continue;
             };
 
-            // New encryption keys and a long replay call for a backup soon.
+            // New encryption keys, a long replay and an operator call for a backup soon.
             tokio::time::sleep_until(deadline(PAUSE_MIN)).await;
             let is_urgent = |state: &ArchiveState| {
                 let has_new_keys = state.keys.as_ref() != Some(&state.wanted_keys);
-                has_new_keys || self.is_replay_long(state)
+                has_new_keys || state.backups_asked > asked || self.is_replay_long(state)
             };
             if timeout_at(deadline(PAUSE_WHILE_BUSY), self.wait_until(is_urgent)).await.is_ok() {
                 continue;
@@ -226,8 +232,10 @@ impl Upkeep {
         // The files are read for their encryption keys only once after each change of the keys.
         let keys = recipients(&self.member).await?;
         let is_checked = self.state.borrow().keys.as_deref() == Some(keys.fingerprint());
-        let backup_has_other_keys = !is_checked && !condition.is_backup_for(&keys).await?;
-        let segment_has_other_keys = !is_checked && !condition.is_segment_for(&keys).await?;
+        let asked = self.state.borrow().backups_asked;
+        let is_asked = asked > self.state.borrow().backups_done;
+        let replaces_backup = is_asked || !(is_checked || condition.is_backup_for(&keys).await?);
+        let replaces_segment = is_asked || !(is_checked || condition.is_segment_for(&keys).await?);
 
         // Even an idle archive renews its files within the kept time. The next look may be a
         // quarter of that time away.
@@ -240,7 +248,7 @@ impl Upkeep {
         let is_backup_old = condition.backup_age_ms(self.now_ms()).is_none_or(|age| age > age_max);
         let is_replay_long = self.is_replay_long(&self.state.borrow());
 
-        if is_backup_old || is_replay_long || backup_has_other_keys {
+        if is_backup_old || is_replay_long || replaces_backup {
             let _backup_permit = self.storage.wait_for_turn_to_back_up().await?;
             let moment = self.moment().await?;
             let Some((snapshot, name)) = moment.database else { return Ok(()) };
@@ -248,19 +256,22 @@ impl Upkeep {
             self.member.confirm_by_quorum().await?;
 
             // Of two backups of a version, a restore takes that with the later time. After the
-            // clock was set back, that must still be the one for the new keys.
-            let earliest_ms = if backup_has_other_keys { backup_ms + 1 } else { 0 };
+            // clock was set back, that must still be the new one.
+            let earliest_ms = if replaces_backup { backup_ms + 1 } else { 0 };
             self.back_up(run, snapshot, &name, moment.time_ms.max(earliest_ms)).await?;
         }
 
         // The next leader goes on from the newest segment, and a restore to a time needs it too.
         let is_segment_old =
             condition.segment_age_ms(self.now_ms()).is_none_or(|age| age > idle_age_max);
-        if is_segment_old || segment_has_other_keys {
+        if is_segment_old || replaces_segment {
             self.wait_for_segment().await;
         }
 
-        self.state.send_modify(|state| state.keys = Some(keys.fingerprint().to_owned()));
+        self.state.send_modify(|state| {
+            state.keys = Some(keys.fingerprint().to_owned());
+            state.backups_done = asked;
+        });
         Ok(())
     }
 

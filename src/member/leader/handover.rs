@@ -40,13 +40,19 @@ const WATCH_PAUSE: Duration = Duration::from_millis(100);
 const MISSES_MAX: usize = 2;
 
 impl Leader {
-    /// Returns true if this member would accept a handover of leadership. The member refuses while
-    /// a copy is damaged here, while a lease that it granted before its restart may still be valid,
-    /// while it is not sure of its data directory, and while its disk is stalled.
-    pub(crate) fn may_lead(&self) -> bool {
-        let is_sure = self.shared.network.promises().trust().is_sure();
-        let is_sound = !self.has_damaged_copy() && !self.shared.disk_watch.is_stalled();
-        is_sound && self.lease.check().is_ok() && is_sure
+    /// Returns why this member would refuse a handover of leadership, if it would.
+    pub(crate) fn why_unfit(&self) -> Option<&'static str> {
+        if self.has_damaged_copy() {
+            Some("a database is damaged on this node")
+        } else if self.shared.disk_watch.is_stalled() {
+            Some("the disk of this node is stalled")
+        } else if self.lease.check().is_err() {
+            Some("this node restarted a moment ago")
+        } else if !self.shared.network.promises().trust().is_sure() {
+            Some("this node is not sure of its data directory")
+        } else {
+            None
+        }
     }
 
     /// Returns true while this member avoids leadership because one of its copies is damaged. A

@@ -62,7 +62,7 @@ impl Membership {
     pub(crate) fn description(&self) -> Description {
         Description {
             leads: self.leader.leading_term().is_ok(),
-            may_lead: self.leader.may_lead(),
+            may_lead: self.leader.why_unfit().is_none(),
             // A successor with a shut gate must not hand leadership back to a leaving member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
             is_copy: !self.shared.network.promises().trust().is_settled(),

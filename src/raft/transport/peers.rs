@@ -148,10 +148,9 @@ pub trait PeerHooks: Send + Sync + 'static {
     /// Opens a sink for a snapshot that node `from` is about to send. May block.
     fn open_sink(&self, from: NodeId) -> io::Result<Box<dyn SnapshotSink>>;
 
-    /// True when this node may take over leadership. False, for example, while a database is
-    /// damaged on this node.
-    fn may_lead(&self) -> bool {
-        true
+    /// Returns why this node may not take over leadership, such as a damaged database.
+    fn why_unfit(&self) -> Option<&'static str> {
+        None
     }
 
     /// True when this build can apply `command`. An unknown command must not enter the log. The
@@ -556,12 +555,12 @@ async fn answer(
             answer.vote_granted = answer.vote_granted && handler.campaigns.grant_pre_vote(from);
             encode_vote_answer(&answer)
         }),
-        PeerRequest::Transfer(transfer)
-            if *transfer.to_node_id() == handler.identity.node() && !handler.hooks.may_lead() =>
-        {
-            return Err(PeerRefusal::new("a database is damaged on this node"));
-        }
         PeerRequest::Transfer(transfer) => {
+            if *transfer.to_node_id() == handler.identity.node()
+                && let Some(why) = handler.hooks.why_unfit()
+            {
+                return Err(PeerRefusal::new(why));
+            }
             handler.campaigns.note_handover(log_vote(transfer.from_leader()));
             handler.raft.transfer(transfer).await.map(|a| encode_transfer_answer(&a))
         }

@@ -180,6 +180,7 @@ fn of_database() -> Rows {
                 delete(archives::turn_off),
             ],
         ),
+        ("/archive/renew", vec![post(archives::renew)]),
     ]
 }
 

@@ -70,6 +70,12 @@ pub enum ArchiveCommand {
         #[arg(long, conflicts_with = "database")]
         all: bool,
     },
+    /// Add a full backup to an archive, so that later versions need none of its present files
+    Renew {
+        /// Name of the database, or _quire for the users and settings
+        #[arg(value_parser = |text: &str| DatabaseName::stored(text))]
+        database: DatabaseName,
+    },
     /// List the archives with their lags and gaps; exits with 1 if one fails
     Status {
         /// Output format
@@ -125,6 +131,7 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
         ArchiveCommand::Off { database, .. } => {
             switch::turn_off(api, &Which::parse(database.as_deref().unwrap_or("*"))?).await
         }
+        ArchiveCommand::Renew { database } => switch::renew(api, database).await,
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
         ArchiveCommand::Verify { database, place, all, verbose, identity } => {
             const FIRST: &str = "write the name of a database first, or --all before a place";

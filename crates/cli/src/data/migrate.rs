@@ -65,7 +65,7 @@ pub struct MigrateArgs {
     #[arg(long)]
     out_of_order: bool,
     /// Succeed, and run nothing, if the database has all these files and more, as in a rollback
-    #[arg(long, conflicts_with = "third")]
+    #[arg(long)]
     allow_newer: bool,
     /// Leave out this file or directory; one * stands for any text; may be repeated
     #[arg(long, value_name = "NAME")]
@@ -112,6 +112,7 @@ impl MigrateArgs {
         };
         match mode {
             Mode::Status if self.dry_run => usage("status changes nothing: leave out --dry-run"),
+            Mode::Repair if self.allow_newer => usage("--allow-newer is not for repair"),
             Mode::Repair if self.json => usage("--json is only for status"),
             _ => Ok(Target { mode, name, dir }),
         }
@@ -176,7 +177,7 @@ async fn run_on_one(
         let status = migrate::status(folder, exists.then(|| client.database(name))).await?;
         print_status(&status.entries, args.json)?;
         warn(status.warning.as_slice());
-        status.entries.iter().try_for_each(|entry| entry.check(folder))?;
+        status.check(folder)?;
     } else {
         ensure!(exists || name != STATUS, "write: quire migrate status DATABASE DIR");
         ensure!(exists || mode != Mode::Repair, "the database {name} does not exist");

@@ -119,6 +119,15 @@ pub struct Status {
     pub entries: Vec<Entry>,
     /// What another tool has done to files that are pending for us.
     pub warning: Option<String>,
+    /// True if the database has all files of the folder and more, and the folder allows that.
+    pub is_newer: bool,
+}
+
+impl Status {
+    /// Fails where a migration would refuse the folder.
+    pub fn check(&self, folder: &Folder) -> Result<(), Error> {
+        self.entries.iter().filter(|_| !self.is_newer).try_for_each(|entry| entry.check(folder))
+    }
 }
 
 /// Returns the state of each file, without blocking writers. `None` is a missing database.
@@ -128,7 +137,7 @@ pub async fn status(
 ) -> Result<Status, Error> {
     let Some(database) = database else {
         let entries = Comparison::of(folder, Vec::new()).into_entries();
-        return Ok(Status { entries, warning: None });
+        return Ok(Status { entries, warning: None, is_newer: false });
     };
     let mut tx = database.begin().await.map_err(DatabaseError::from)?;
     let status = read_status(&mut tx, folder).await;
@@ -141,7 +150,8 @@ async fn read_status(tx: &mut dyn Tx, folder: &Folder) -> Result<Status, Error> 
     let comparison = Comparison::of(folder, applied);
     let others = Others::read(tx, folder, &comparison).await?;
     let warning = others.judge(None, is_first_run).unwrap_or_else(|error| Some(error.to_string()));
-    Ok(Status { entries: comparison.into_entries(), warning })
+    let is_newer = folder.allows_newer && comparison.is_ahead_of(folder);
+    Ok(Status { entries: comparison.into_entries(), warning, is_newer })
 }
 
 impl Migration<'_> {

@@ -153,6 +153,15 @@ pub(super) async fn flush(call: HttpRequest) -> Answer {
         .await
 }
 
+pub(super) async fn renew(call: HttpRequest) -> Answer {
+    call.client.require(Need::ADMIN).await?;
+    let name = admit_reader(&call).await?;
+    act(&call, format!("renew the archive of {name}"), || async {
+        requests::renew(call.member(), &name).await.map(|()| json!({}))
+    })
+    .await
+}
+
 pub(super) async fn flush_all(call: HttpRequest) -> Answer {
     flush_some(&call, None).await
 }

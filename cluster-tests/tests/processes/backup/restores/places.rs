@@ -185,6 +185,32 @@ async fn the_history_fails_for_a_damage_that_its_replay_meets() -> Result<()> {
     Ok(())
 }
 
+/// One command makes the newest state restorable again, without a gap in the settings.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renewed_archive_needs_none_of_its_damaged_files() -> Result<()> {
+    for name in ["_shop.db.", "_shop.log.", "__quire.db."] {
+        let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
+        insert(&cluster, "shop", [2]).await?;
+        settle(&cluster).await?;
+        for file in files(&place)?.iter().filter(|it| it.to_string_lossy().contains(name)) {
+            let mut bytes = fs::read(file)?;
+            let middle = bytes.len() - 30;
+            bytes[middle] ^= 1;
+            fs::write(file, bytes)?;
+        }
+        says(&cluster, &format!("archive verify --all {place}"), 1, &[])?;
+
+        let database = name[1..].split('.').next().context("a name")?;
+        says(&cluster, &format!("archive renew {database}"), 0, &["has a new backup"])?;
+        insert(&cluster, "shop", [3]).await?;
+        settle(&cluster).await?;
+        let new = start_another().await?;
+        run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
+        assert_eq!(rows(&new, "shop").await?, [1, 2, 3], "{name}");
+    }
+    Ok(())
+}
+
 /// A restore replaces a database, whose versions then begin again. Its later backups are still the
 /// newest ones.
 #[tokio::test(flavor = "multi_thread")]

@@ -43,6 +43,8 @@ async fn the_older_folder_of_a_rollback_passes() -> Result<()> {
     fs::remove_file(format!("{dir}/2_b.sql"))?;
     refused(&cluster.quire(&command[..3])?, "pass --allow-newer")?;
     assert_eq!(run(cluster, &command)?, "m_rolled_back: up to date\n");
+    refused(&cluster.quire(&["migrate", "status", name, dir])?, "is missing")?;
+    run(cluster, &["migrate", "status", name, dir, "--allow-newer"])?;
 
     fs::write(format!("{dir}/3_b.sql"), SECOND)?;
     refused(&cluster.quire(&command)?, "2_b.sql was applied, but is missing")?;

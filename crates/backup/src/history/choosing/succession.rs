@@ -256,8 +256,9 @@ mod tests {
         }];
         let heir =
             |cluster, name| Claim { cluster, name, restored_from: &from_a, is_written: true };
-        let successor = |mut clusters: Vec<Claim<'_>>, has_gone_on: bool| {
-            clusters.push(Claim { restored_from: &[], ..heir("a", Some("production")) });
+        let successor = |heirs: Vec<Claim<'_>>, has_gone_on: bool| {
+            let mut clusters = vec![Claim { restored_from: &[], ..heir("a", Some("production")) }];
+            clusters.extend(heirs);
             let found = successors(&clusters, |_| has_gone_on);
             let next = |cluster: &&str| found.get(cluster).map(|(it, _)| *it);
             std::iter::successors(next(&"a"), next).last().map(str::to_owned)

@@ -1,4 +1,4 @@
-//! `quire archive on` and `quire archive off`, for one database or for a set.
+//! `quire archive on` and `off`, for one database or for a set, and `quire archive renew`.
 //!
 //! *Invariant*: `on` succeeds only when each of its databases has a backup, and the users and
 //! settings too. The exception is a shorter kept time, which must work while the place is full.
@@ -10,12 +10,15 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hyper::Method;
 use serde_json::{Value as Json, json};
 
-use quire_base::DatabaseSet;
+use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of, show_keep};
 use crate::data::sets::{self, Which, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
+
+/// Longest wait for the backup of `renew`.
+const RENEW_MAX: Duration = Duration::from_secs(6 * 3600);
 
 impl Which {
     fn name(&self) -> Option<&str> {
@@ -230,13 +233,22 @@ async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Ar
     }
 }
 
+pub(super) async fn renew(api: &Api, name: &DatabaseName) -> Result<()> {
+    // This fails in the usual time if there is no leader.
+    Archives::get(api, Some(name.as_str())).await?;
+    let api = Api { addresses: api.addresses.clone(), timeout: RENEW_MAX };
+    let path = format!("/db/{name}/archive/renew");
+    unless_interrupted(api.call(Method::POST, &path, Json::Null)).await?;
+    say(format_args!("{name}: the archive has a new backup"));
+    Ok(())
+}
+
 pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
     warn(&api.call(Method::DELETE, &which.route(api).await?, Json::Null).await?);
     let pattern = which.in_words();
     let later = match which {
         Which::Set(set) if set.is_all() => {
             say("all archives are off; their files stay");
-            warn_of_schedules(api).await;
             return Ok(());
         }
         Which::Set(set) => {
@@ -258,15 +270,4 @@ pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
         ));
     }
     Ok(())
-}
-
-/// On a copy of a cluster, a schedule would remove the backups of the original.
-async fn warn_of_schedules(api: &Api) {
-    let answer = api.get("/schedules").await.unwrap_or_default();
-    if answer["schedules"].as_array().is_some_and(|all| !all.is_empty()) {
-        note(
-            "warning: the schedules of backups stay on. On a copy of a cluster, remove them too: \
-             see `quire backup schedule list`",
-        );
-    }
 }

@@ -17,7 +17,7 @@ use crate::process::{note, say, say_json};
 use quire_base::{DatabaseId, DatabaseSet};
 use quire_client::{Client, Options};
 use quire_schema::Replicated;
-use quire_schema::migrate::{self, Folder, Migration, Report, State};
+use quire_schema::migrate::{self, Entry, Folder, Migration, Report, State};
 
 /// Times that the command lists the set, to meet tenants that were created, renamed or restored.
 const PASSES_MAX: usize = 20;
@@ -146,10 +146,10 @@ pub(super) async fn status(args: &MigrateArgs, set: &DatabaseSet, folder: &Folde
 
     let read_pending = async |name: &str| {
         let database = client.database(&with_role_schema(name));
-        let mut entries = migrate::status(folder, Some(database)).await?.entries;
-        entries.iter().try_for_each(|entry| entry.check(folder))?;
-        entries.retain(|entry| entry.state != State::Applied);
-        Ok(entries.into_iter().map(|entry| entry.file).collect::<Vec<_>>())
+        let status = migrate::status(folder, Some(database)).await?;
+        status.check(folder)?;
+        let is_pending = |it: &Entry| it.state != State::Applied && !status.is_newer;
+        Ok(Vec::from_iter(status.entries.into_iter().filter(is_pending).map(|it| it.file)))
     };
     let mut behind = Vec::new();
     let mut current = 0;

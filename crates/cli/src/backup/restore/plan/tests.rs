@@ -5,6 +5,7 @@ use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
 
 use super::super::RestoreArgs;
+use super::super::source::End;
 use super::*;
 
 const OWN: &str = "00000000000000aa";
