@@ -334,6 +334,9 @@ async fn start_runs(member: Arc<Member>) {
             let database = holder(&member, &status.schedule);
             let last = last_runs.get(&name(&status.schedule));
             let last = last.filter(|last| (last.term, last.database) == (term, database));
+            // A row without its noted success was removed, and added again.
+            let last =
+                last.filter(|last| last.outcome != Outcome::Noted || status.succeeded_ms > 0);
             if !is_due(&member, status, last) {
                 continue;
             }
@@ -344,15 +347,19 @@ async fn start_runs(member: Arc<Member>) {
                 None => (!status.error.as_bytes().is_empty()).then_some(every),
             };
             let mut leadership = member.watch_leadership();
-            let succeeded = tokio::select! {
+            let outcome = tokio::select! {
                 biased;
                 _ = leadership.wait_for(|now| now.open_term != Some(term)) => break,
-                succeeded = run(&member, status, &schedules, failing_for) => succeeded,
+                outcome = run(&member, status, &schedules, failing_for) => outcome,
             };
+            let succeeded = outcome != Outcome::Failed;
             let at = if succeeded { began } else { member.env().clock.monotonic() };
             let failing_for =
                 (!succeeded).then(|| failing_for.unwrap_or_default() + at.saturating_sub(began));
-            last_runs.insert(name(&status.schedule), LastRun { term, database, at, failing_for });
+            last_runs.insert(
+                name(&status.schedule),
+                LastRun { term, database, outcome, at, failing_for },
+            );
         }
     }
 }
@@ -366,8 +373,17 @@ async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Failed,
+    /// The backups are made, but the schedule's row does not say so.
+    Made,
+    Noted,
+}
+
 struct LastRun {
     term: u64,
+    outcome: Outcome,
     /// The result of [`holder`].
     database: Option<DatabaseId>,
     /// Start of a successful run or end of a failed one, on the monotonic clock.
@@ -388,14 +404,14 @@ fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> b
     has_paused && (status.succeeded_ms == 0 || clock.unix().abs_diff(succeeded) >= every)
 }
 
-/// Makes the backups of a schedule, and notes the result in its row. Returns true if they are made.
+/// Makes the backups of a schedule, and notes the result in its row.
 /// `failing_for` is the time since the start of the failed run that this one repeats.
 async fn run(
     member: &Arc<Member>,
     status: &ScheduleStatus,
     all: &[ScheduleStatus],
     failing_for: Option<Duration>,
-) -> bool {
+) -> Outcome {
     let Schedule { database, destination, every_ms, keep } = &status.schedule;
     let clock = &member.env().clock;
     let began = clock.monotonic();
@@ -440,9 +456,10 @@ async fn run(
         tracing::warn!(%database, %destination, error, "a scheduled backup failed on a member");
     }
 
+    let unnoted = if made_by.is_some() { Outcome::Made } else { Outcome::Failed };
     // The result says nothing about a database that has taken the name meanwhile.
     if holder(member, &status.schedule) != first_holder {
-        return made_by.is_some();
+        return unnoted;
     }
     let (sql, result) = match made_by {
         Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id), error.into()]),
@@ -455,8 +472,9 @@ async fn run(
     };
     if let Err(error) = write(member, sql, [key(database, destination), result].concat()).await {
         tracing::warn!(%database, %destination, %error, "cannot note the result of a backup");
+        return unnoted;
     }
-    made_by.is_some()
+    if made_by.is_some() { Outcome::Noted } else { Outcome::Failed }
 }
 
 /// Returns the members in the order in which they get a run: followers by lag, then this node.

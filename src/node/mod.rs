@@ -71,8 +71,8 @@ use memory_limit::{OverlayLimits, default_memory_limit};
 use recovery::losses::LossWatch;
 use recovery::{ended, losses, relist, silence};
 use startup::checks::{
-    NO_IDENTITY, at_own_address, check_log_reaches, check_not_ended, claim, covered_beyond_log,
-    finish_install, identify, refuse_newer_formats,
+    NO_IDENTITY, at_own_address, check_id, check_log_reaches, check_not_ended, claim,
+    covered_beyond_log, finish_install, identify, refuse_newer_formats,
 };
 use startup::founding::Founding;
 use startup::identity::StoredIdentity;
@@ -238,7 +238,10 @@ impl Node {
         if let Some(goes_on) = known.as_ref().and_then(|known| known.recovered_at.as_ref()) {
             return Err(NodeError::Configuration(ended::why(goes_on)));
         }
-        known.iter().try_for_each(|known| moves::check_address(&disk, &config, known))?;
+        if let Some(known) = &known {
+            check_id(&config, known)?;
+            moves::check_address(&disk, &config, known)?;
+        }
         if let Some(tls) = &tls {
             let is_member = known.as_ref().is_some_and(|it| it.cluster.is_some() && !it.founding);
             tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;

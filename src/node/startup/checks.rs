@@ -195,6 +195,26 @@ pub(crate) fn refuse_newer_formats(disk: &dyn Disk) -> Result<(), NodeError> {
     }
 }
 
+/// With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
+/// ignored until the node belongs to a cluster.
+fn binds(known: &StoredIdentity, config: &Config) -> bool {
+    config.cluster.is_empty() || known.cluster.is_some()
+}
+
+/// Fails if the directory belongs to another node than the configuration names.
+pub(crate) fn check_id(config: &Config, known: &StoredIdentity) -> Result<(), NodeError> {
+    match config.id {
+        Some(id) if id != known.id && binds(known, config) => {
+            Err(NodeError::Configuration(format!(
+                "the data directory belongs to node {}, not {id}: choose its own with --dir, or leave \
+             --id out",
+                known.id
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Finds this node's identity, from its directory and its configuration.
 pub(crate) async fn identify(
     config: &Config,
@@ -203,10 +223,7 @@ pub(crate) async fn identify(
     env: &Env,
 ) -> Result<StoredIdentity, NodeError> {
     let wrong = |what: String| Err(NodeError::Configuration(what));
-    // With a `cluster` list, the id comes from the list or from the other nodes. So a stored id is
-    // ignored until the node belongs to a cluster.
-    let known = known.filter(|known| config.cluster.is_empty() || known.cluster.is_some());
-    let Some(known) = known else {
+    let Some(known) = known.filter(|known| binds(known, config)) else {
         if !has_purpose(config) {
             return wrong(NO_PURPOSE.to_owned());
         }
@@ -233,30 +250,21 @@ pub(crate) async fn identify(
         // `entries_needed` is cleared again.
         return Ok(StoredIdentity::new(id, &config.address).with_entries_needed());
     };
-    match config.id {
-        Some(id) if id != known.id => wrong(format!(
-            "the data directory belongs to node {}, not {id}: choose its own with --dir, or leave \
-             --id out",
-            known.id
-        )),
-        _ if known.joined && known.cluster.is_none() && founding::founds_alone(config) => {
-            wrong(founding::SECOND_CLUSTER.to_owned())
-        }
-        _ if config.address == known.address => Ok(known),
-        _ if known.cluster.is_none() && config.known_addresses().is_empty() => wrong(format!(
+    if known.joined && known.cluster.is_none() && founding::founds_alone(config) {
+        return wrong(founding::SECOND_CLUSTER.to_owned());
+    }
+    if config.address == known.address {
+        return Ok(known);
+    }
+    if known.cluster.is_none() && config.known_addresses().is_empty() {
+        return wrong(format!(
             "the address of this node has changed from {} to {}, but it knows no cluster to \
              notify: name a member with --join ADDRESS, or start it with --address {}",
             known.address, config.address, known.address
-        )),
-        _ => {
-            tracing::info!(
-                before = known.address,
-                now = config.address,
-                "this node has a new address"
-            );
-            Ok(StoredIdentity { address: config.address.clone(), ..known })
-        }
+        ));
     }
+    tracing::info!(before = known.address, now = config.address, "this node has a new address");
+    Ok(StoredIdentity { address: config.address.clone(), ..known })
 }
 
 /// Purges the log up to the snapshot, if this start has finished an interrupted snapshot install.

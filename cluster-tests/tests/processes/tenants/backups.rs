@@ -205,7 +205,7 @@ async fn a_restore_gives_no_token_the_rows_of_another_database() -> Result<()> {
 
     for which in ["--all", "t_a"] {
         let output = cluster.quire(&["restore", which, place, "--replace", "--dry-run"])?;
-        warned(&output, "t_a. Their tokens and roles would reach")?;
+        refused(&output, "t_a. Their tokens and roles would reach")?;
     }
 
     run(&cluster, &[&restore[..], &["--keep-tokens"]].concat())?;

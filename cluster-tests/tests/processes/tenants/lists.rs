@@ -33,9 +33,10 @@ async fn pages_have_each_database_once() -> Result<()> {
 
     let page = http.ok("GET /db?after=t_0000&limit=1", "").await?;
     let id = client.digest("t_0001", false).await?.database;
-    let details = json!([
-        { "name": "t_0001", "id": id, "version": 1, "pages": 2, "bytes": 8192, "import": null }
-    ]);
+    let details = json!([{
+        "name": "t_0001", "id": id, "version": 1, "pages": 2, "bytes": 8192, "import": null,
+        "is_unwritten": false,
+    }]);
     assert_eq!((&page["details"], &page["room"]), (&details, &json!(1000 - 304)));
     let whole = http.ok("GET /db", "").await?;
     assert_eq!(whole.as_object().map(|it| it.len()), Some(1), "without options, as in 0.15");

@@ -313,15 +313,6 @@ async fn the_restore_of_a_file_names_another_database() -> Result<()> {
     says(&cluster, &restore, 0, &["is a backup of the database \"shop\""]).map(drop)
 }
 
-/// An operator forgets `--as-of`, and gets a backup that is older than the archive beside it.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_restore_of_one_backup_names_the_archive() -> Result<()> {
-    let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
-    run(&cluster, &format!("backup shop {place}"))?;
-    let restore = format!("restore shop {place} --into copy");
-    says(&cluster, &restore, 0, &["also has continuous archives of shop"]).map(drop)
-}
-
 /// Two databases have had one name, and the place loses all files of one of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {

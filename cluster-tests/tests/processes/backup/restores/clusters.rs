@@ -205,14 +205,12 @@ async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> 
     settle(&old).await?;
 
     let restore = format!("restore --all --replace {place}");
-    says(&old, &restore, 0, &["continuous archives of later, shop", "--as-of latest"])?;
+    says(&old, &restore, 0, &["later stays as it is", "--as-of latest"])?;
 
     let new = start_another().await?;
-    says(&new, &restore, 1, &["later: it has no backup, but an archive"])?;
-    assert_eq!(databases(&new).await?, ["shop"]);
-
-    create(&new, "later", []).await?;
-    says(&new, &restore, 1, &["later: it has no backup, but an archive"]).map(drop)
+    run(&new, &restore)?;
+    assert_eq!((rows(&new, "later").await?, rows(&new, "shop").await?), (vec![2], vec![1]));
+    Ok(())
 }
 
 /// A cluster moves by its archive. It is stopped right after its last writes, and one of those made

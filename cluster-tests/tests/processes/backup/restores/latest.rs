@@ -53,7 +53,7 @@ async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
     check_all(&place, "after [7], cache [7], new [8], shop [1, 2]").await?;
     check_shop(&place, &[1, 2]).await?;
     let new = start_another().await?;
-    run(&new, &format!("restore --all {place} --allow-stale"))?;
+    says(&new, &format!("restore --all {place} --allow-stale"), 1, &["not after, new"])?;
     assert_eq!(state(&new).await?, "before [7], cache [7], gone [7], shop [1]");
     Ok(())
 }

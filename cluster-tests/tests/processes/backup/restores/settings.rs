@@ -211,10 +211,11 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     let new = start_another().await?;
     run(&new, &format!("archive on --all {}", new.scratch("own")))?;
     let all = format!("restore --all {place} --as-of latest --identity {identity}");
-    says(&new, &all, 1, &["would get plain copies"])?;
+    says(&new, &all, 1, &["without encryption"])?;
     let one = format!("restore shop {place} --identity {identity} --dry-run");
     for words in [&one, &format!("{one} --as-of latest")] {
-        says(&new, words, 0, &["write plain ones"])?;
+        says(&new, words, 1, &["without encryption"])?;
+        run(&new, &format!("{words} --allow-plain"))?;
     }
     assert_eq!(databases(&new).await?, [""; 0]);
 

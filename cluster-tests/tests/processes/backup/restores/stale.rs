@@ -526,7 +526,7 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
 
 /// The archives have stopped, and backups to the same place have gone on.
 #[tokio::test(flavor = "multi_thread")]
-async fn later_backups_beside_an_archive_are_named() -> Result<()> {
+async fn later_backups_beside_an_archive_are_taken() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     let mirror = old.scratch("mirror");
@@ -540,10 +540,9 @@ async fn later_backups_beside_an_archive_are_named() -> Result<()> {
     create(&old, "books", [7]).await?;
     run(&old, &format!("backup --all {mirror}"))?;
     old.kill(1)?;
-    says(&new, &all, 1, &["the last commits of shop", "the last commits of books"])?;
-    run(&new, &format!("{all} --allow-stale"))?;
-    let one = format!("restore shop {mirror} --as-of latest --replace");
-    says(&new, &one, 0, &["is later than the archive"]).map(drop)
+    run(&new, &all)?;
+    assert_eq!((rows(&new, "books").await?, rows(&new, "shop").await?), (vec![7], vec![1, 2]));
+    Ok(())
 }
 
 /// The successor has the name of the first cluster, and archives only another database here.

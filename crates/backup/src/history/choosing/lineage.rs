@@ -71,10 +71,12 @@ impl Line {
         !self.is_forked && self.disputed_from.is_none()
     }
 
-    /// True when `backup` is a later version in the one history of its database.
+    /// True when `backup` is a later state in the one history of its database. After the archive was
+    /// turned off, that may be its last version too.
     pub fn is_continued_by(&self, backup: &Header) -> bool {
+        let is_after_end = self.is_off() && backup.log_index > self.end_index();
         (backup.cluster.as_deref(), backup.database_id) == (Some(self.cluster()), Some(self.id()))
-            && backup.version > self.last_version()
+            && (backup.version, is_after_end) > (self.last_version(), false)
             && self.is_unforked()
     }
 

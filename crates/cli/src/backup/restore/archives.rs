@@ -19,9 +19,10 @@ use serde_json::Value as Json;
 use quire_backup::encryption::Identities;
 use quire_backup::history::{self, AsOf, Choice, Line, Plan, Scope, Survey, Unclear, show_time};
 use quire_backup::{Place, listing};
-use quire_base::DatabaseName;
+use quire_base::{DatabaseName, DatabaseSet};
 
 use super::Request;
+use super::backups::Lists;
 use super::doubts::{Doubt, Kind};
 use super::running::{read_identity, written_names};
 use super::source::{End, Files, Saved, Source};
@@ -36,12 +37,18 @@ const COMPLETED_ALONE_MAX: usize = 20;
 const UNSEPARATED: &str = "this place fits several histories, and does not show all that each copy \
     of the cluster has written or dropped: check each database with `quire history`";
 
-/// `cluster` stands for `--from-cluster`, if the backups have settled that already.
+/// What the backups of a place have settled already. It stands for `--from-cluster` and `--line`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Settled<'a> {
+    pub cluster: Option<&'a str>,
+    pub line: Option<&'a String>,
+}
+
 pub(super) async fn one(
     request: &Request<'_>,
     name: &DatabaseName,
     as_of: AsOf,
-    cluster: Option<&str>,
+    Settled { cluster, line }: Settled<'_>,
     keys: &Identities,
 ) -> Result<Source> {
     let args = request.args;
@@ -50,7 +57,7 @@ pub(super) async fn one(
         place: request.place,
         as_of,
         from_cluster: cluster.or(args.from_cluster.as_deref()),
-        lines: &args.past.line,
+        lines: line.map_or(&args.past.line, std::slice::from_ref),
         // A new cluster's own last version is seldom what an operator wants back.
         is_own_meant: request.place.is_none() && as_of != AsOf::Latest,
         accepts_off: true,
@@ -135,7 +142,7 @@ struct Several<'a> {
     lines: BTreeMap<u64, Vec<&'a Line>>,
 }
 
-/// Takes `cluster` as [`one`] does.
+/// `cluster` is that of [`Settled`].
 pub(super) async fn several(
     request: &Request<'_>,
     as_of: AsOf,
@@ -178,10 +185,10 @@ async fn survey_several(
     // No live database is set back to a backup that the operator has not asked for.
     let takes_backups =
         |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
-    if whole.is_empty() && takes_backups("") && !listing::databases(&place).await?.is_empty() {
+    if takes_backups("") && has_only_backups(request, &place, &whole).await? {
         let mut source = super::backups::several(request, &place, keys).await?;
         if takes_backups(&source.cluster) {
-            let text = format!("{place} has only backups, so no users or settings come back");
+            let text = format!("{place} has no current archive, so no users or settings come back");
             source.doubts.push(Doubt::new(Kind::Remark, text));
             return Ok(source);
         }
@@ -227,6 +234,22 @@ async fn survey_several(
     let takes_backups = takes_backups(&plan.cluster) && !source.is_chosen;
     several.fill(&mut source, takes_backups).await?;
     Ok(source)
+}
+
+/// True if the place has no archive, or if all were turned off before a run of backups that covers
+/// the request.
+async fn has_only_backups(request: &Request<'_>, place: &Place, survey: &Survey) -> Result<bool> {
+    if survey.is_empty() {
+        return Ok(!listing::databases(place).await?.is_empty());
+    }
+    let mut heirs = survey.lines.iter().map(|it| survey.last_heir(it.cluster()));
+    let last = heirs.next().filter(|first| heirs.all(|it| it == *first));
+    let facts = last.and_then(|it| survey.facts.get(it)).filter(|it| it.archived.is_empty());
+    let Some(facts) = facts.filter(|_| !request.accepts_stale()) else { return Ok(false) };
+
+    let lists = Lists::read(place).await.unwrap_or_default();
+    let list = lists.covering(&facts.cluster, request.set().map_or("", DatabaseSet::prefix));
+    Ok(list.is_some_and(|it| it.inventory.log_index + 1 >= facts.next_index))
 }
 
 /// If the running cluster archives here, it first completes its archives. They may lack the last

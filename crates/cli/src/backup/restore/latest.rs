@@ -9,11 +9,12 @@
 use anyhow::{Context as _, Result};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{AsOf, Line, Survey};
+use quire_backup::history::{AsOf, Line, Origin, Survey};
 use quire_backup::listing::{self, Found};
 use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
 
+use super::archives::Settled;
 use super::doubts::{Doubt, Kind};
 use super::running::{read_identity, written_names};
 use super::source::{Files, Saved, Source};
@@ -22,7 +23,9 @@ use super::{Extent, Request, archives, backups};
 pub(super) async fn survey(request: &Request<'_>, keys: &Identities) -> Result<Source> {
     match (request.args.past.as_of, &request.extent) {
         (Some(AsOf::Latest), Extent::One(name)) => one_from_archive(request, name, keys).await,
-        (Some(as_of), Extent::One(name)) => archives::one(request, name, as_of, None, keys).await,
+        (Some(as_of), Extent::One(name)) => {
+            archives::one(request, name, as_of, Settled::default(), keys).await
+        }
         (Some(as_of), _) => archives::several(request, as_of, None, keys).await,
         (None, Extent::One(name)) => one_from_backups(request, name, keys).await,
         (None, _) => several_from_backups(request, keys).await,
@@ -78,7 +81,7 @@ async fn one_from_archive(
     name: &DatabaseName,
     keys: &Identities,
 ) -> Result<Source> {
-    let from_archive = || archives::one(request, name, AsOf::Latest, None, keys);
+    let from_archive = || archives::one(request, name, AsOf::Latest, Settled::default(), keys);
     let Some(place) = request.place.filter(|_| request.args.past.line.is_empty()) else {
         return from_archive().await;
     };
@@ -134,10 +137,22 @@ async fn one_from_backups(
     {
         return Ok(source);
     }
-    archives::one(request, name, AsOf::Latest, Some(cluster), keys).await.context(
+    let line = continuation(&survey, cluster, header).map(|it| &it.name);
+    archives::one(request, name, AsOf::Latest, Settled { cluster: Some(cluster), line }, keys).await.context(
         "the archive has later commits than the backups: choose with --as-of, or name the file of \
          a backup",
     )
+}
+
+/// Returns the line that goes on from `backup`, unless a client has written another database of its
+/// name since. An empty one is no rival, because any client creates it after a drop.
+fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Option<&'a Line> {
+    let written = survey.lines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
+    let last = written.max_by_key(|it| (it.id(), it.last_version()))?;
+    let is_same =
+        backup.cluster.as_deref() == Some(cluster) && backup.database_id == Some(last.id());
+    let goes_on = is_same || last.origin().is_some_and(Origin::is_deliberate);
+    (goes_on && outruns(last, backup) && last.is_unforked()).then_some(last)
 }
 
 async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Result<Source> {
