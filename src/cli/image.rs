@@ -21,15 +21,17 @@ pub(super) fn check_volume(
     is_from_file: bool,
 ) -> Result<(), CommandError> {
     let Some(in_volume) = cluster_in(volume) else { return Ok(()) };
-    let content = match cluster_in(&config.data_dir) {
-        None => "is new",
-        Some(chosen) if is_from_file && chosen != in_volume => "holds another cluster",
+    let (content, and_then) = match cluster_in(&config.data_dir) {
+        None => ("is new", ""),
+        Some(chosen) if is_from_file && chosen != in_volume => {
+            ("holds another cluster", " once you have moved that cluster's files away")
+        }
         Some(_) => return Ok(()),
     };
     let (chosen, volume) = (config.data_dir.display(), volume.display());
     Err(CommandError::Usage(format!(
         "the data directory {chosen} {content}, but {volume} holds a node: start with --dir \
-         {volume}, or move its files to {chosen}. To give that node up, empty {volume}"
+         {volume}, or move its files to {chosen}{and_then}. To give that node up, empty {volume}"
     )))
 }
 

@@ -257,6 +257,7 @@ impl Node {
         moves::check_not_running(before, &stored, &dialer).await?;
         if let Some(names) = names.as_ref().filter(|_| has_directory) {
             moves::check_no_twin(&*disk, &stored, &listener, names, tls.as_ref()).await?;
+            moves::check_copy_has_address(&disk, &config, &stored, &listener, names).await?;
         }
         strangers::check(&disk, &config, &stored, &dialer).await?;
         let log = log_repair::open_log(

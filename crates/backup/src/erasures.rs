@@ -102,6 +102,11 @@ impl SavedState {
         SavedState { name: line.database().to_owned(), source: Some(source) }
     }
 
+    /// Returns the first database that it continues, as `CLUSTER-ID`.
+    pub fn lineage(&self) -> Option<&str> {
+        self.source.as_ref().map(|it| it.lineage.as_str())
+    }
+
     /// Returns the id of its database, if `is_own` accepts its cluster.
     pub fn id_in(&self, is_own: impl Fn(&str) -> bool) -> Option<DatabaseId> {
         self.source.as_ref().filter(|it| is_own(&it.cluster)).map(|it| it.id)

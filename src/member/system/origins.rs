@@ -16,7 +16,7 @@ use quire_base::DatabaseId;
 
 /// These follow the name in a request to import. A restore adds `SOURCE,LINEAGE`.
 pub(crate) const COPY: &str = "?copy";
-const RESTORE: &str = "?restore=";
+pub(crate) const RESTORE: &str = "?restore=";
 
 const MARK_BYTES_MAX: usize = 256;
 

@@ -58,7 +58,8 @@ pub(crate) fn why(goes_on: &str) -> String {
     format!(
         "the cluster of this data directory has ended: it was recovered without this node, and the \
          new cluster runs at {goes_on}. Move the directory away, and start with an empty one and \
-         --join {goes_on}"
+         --join {goes_on}. If that was only a drill on a copy, stop it, and go on from the newest \
+         old directory with `quire cluster recover`"
     )
 }
 

@@ -4,13 +4,17 @@
 //!
 //! *Invariant*: [`check_address`] sends nothing, and changes no data.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures::future::BoxFuture;
-use futures::stream::{FuturesUnordered, StreamExt as _};
-use tokio::time::timeout;
+use futures::future::{BoxFuture, FutureExt as _, ready};
+use futures::stream::{self, FuturesUnordered, StreamExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
 
 use crate::raft::connection::{Identity, NodeDial, connect};
 use crate::raft::frames::Channel;
@@ -32,6 +36,11 @@ use crate::node::salvage;
 
 /// Empty file that marks a directory from its recovery until its next start.
 const RECOVERED: &str = "just-recovered";
+
+/// A copy calls its own address for this long, with this pause. It reads this many callers at a time.
+const ARRIVAL_MAX: Duration = Duration::from_secs(5);
+const CALL_PAUSE: Duration = Duration::from_millis(500);
+const CALLERS_MAX: usize = 64;
 
 /// Lets the next start choose any address. The new cluster has no other member to mislead.
 pub(crate) fn allow_next(disk: &dyn Disk) -> io::Result<()> {
@@ -125,6 +134,67 @@ pub(crate) async fn check_no_twin(
     match timeout(if is_copy { ANSWER_MAX } else { limits::JOIN_CHECK_MAX }, find).await {
         Ok(Some(at)) => Err(still_runs(stored, &at.to_string())),
         _ => Ok(()),
+    }
+}
+
+/// Fails for a copy whose address does not lead to it, as on a cloned machine. Its original may only
+/// be down for a moment.
+pub(crate) async fn check_copy_has_address(
+    disk: &Arc<dyn Disk>,
+    config: &Config,
+    stored: &StoredIdentity,
+    listener: &Listener,
+    names: &Names,
+) -> Result<(), NodeError> {
+    let StoredIdentity { id, address, .. } = stored;
+    let Listener::Tcp(tcp) = listener else { return Ok(()) };
+    let is_copy =
+        stamp::is_copy(&**disk).map_err(failed("stamp"))? && !stamp::is_recovered(&**disk);
+    let is_moved = config.moved_from.as_ref() == Some(address);
+    if !is_copy || is_moved || stored.cluster.is_none() || config.hosted.is_some() {
+        return Ok(());
+    }
+
+    let bound = tcp.local_addr().map_err(failed("the listener"))?;
+    let listed = timeout(ANSWER_MAX, names.addresses(address)).await;
+    let is_direct = matches!(listed, Ok(Ok(all)) if all.iter().any(|at| is_bound(*at, bound)));
+    if is_direct
+        || touches_nothing(disk)
+        || timeout(ARRIVAL_MAX, hear_own_call(tcp, address)).await.is_ok()
+    {
+        return Ok(());
+    }
+    Err(NodeError::Configuration(format!(
+        "the data directory is a copy of that of node {id}, and its address {address} does not lead \
+         to this node. Do not start a copy, which would act as the original. If this is the member \
+         itself, and it only cannot call its own address, add --moved-from {address}"
+    )))
+}
+
+/// Calls `address` until that call arrives at `listener`. The other callers will try again.
+async fn hear_own_call(listener: &tokio::net::TcpListener, address: &str) {
+    // Any other node takes this for a probe.
+    let call = &format!("GET /livez?{:016x} HTTP/1.0\r\n\r\n", RandomState::new().hash_one(0));
+    let send = async {
+        loop {
+            let mut stream = timeout(ANSWER_MAX, NodeDial.dial(address)).await;
+            if let Ok(Ok(stream)) = &mut stream {
+                let _ = stream.write_all(call.as_bytes()).await;
+            }
+            sleep(CALL_PAUSE).await;
+        }
+    };
+    let is_own = async |accepted: io::Result<(TcpStream, SocketAddr)>| {
+        let Ok((mut stream, _)) = accepted else { return sleep(CALL_PAUSE).map(|()| false).await };
+        let mut start = vec![0; call.len()];
+        let _ = timeout(ANSWER_MAX, stream.read_exact(&mut start)).await;
+        start == call.as_bytes()
+    };
+    let callers = stream::poll_fn(|context| listener.poll_accept(context).map(Some));
+    tokio::select! {
+        biased;
+        _ = callers.map(is_own).buffer_unordered(CALLERS_MAX).any(ready) => {}
+        () = send => {}
     }
 }
 

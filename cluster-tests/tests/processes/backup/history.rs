@@ -559,7 +559,7 @@ async fn an_encrypted_cluster_comes_back_from_nothing() -> Result<()> {
     refused_at_last(&new.quire(&[&all[..], &[&other_key]].concat())?, "for another key")?;
     let restored = new.quire(&[&all[..], &[&key]].concat())?;
     refused_at_last(&restored, "books: its archive here was turned off")?;
-    let elsewhere = "far: this place has no file of it. It was archived to";
+    let elsewhere = "far: it has no archive here. It was archived to";
     ensure!(String::from_utf8_lossy(&restored.stderr).contains(elsewhere));
 
     let as_user = |token: &str| {

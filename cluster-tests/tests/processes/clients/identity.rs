@@ -28,6 +28,8 @@ async fn no_command_follows_an_address_into_another_cluster() -> Result<()> {
     let first = start(Options::new(1), "first").await?;
     let second = start(Options::new(1).set("advertise", first.address(1)), "second").await?;
     assert!(run(&second, &["sql", "shop", OWNER])?.contains("second"));
+    let health = quire_on(&format!("{},{}", first.servers(), second.servers()), &["health"])?;
+    assert_eq!(health.status.code(), Some(1), "{health:?}");
     let file = second.scratch("shop.db");
     run(&second, &["dump", "shop", &file])?;
     assert!(std::fs::read(&file)?.windows(6).any(|bytes| bytes == b"second"));

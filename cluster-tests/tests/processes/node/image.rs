@@ -56,8 +56,13 @@ fn the_services_share_no_tag() {
 fn the_secrets_of_the_manual_reach_no_build_and_no_commit() {
     let of_builds = include_str!("../../../../.dockerignore");
     let of_commits = include_str!("../../../../.gitignore");
-    for file in ["secret", "*.token", "s3.env"] {
-        assert!(of_builds.lines().any(|line| line == file), "{file}");
+    let mut rules = of_builds.lines().filter(|line| !line.starts_with('#'));
+    assert_eq!(rules.next(), Some("*"));
+    for allowed in rules.filter_map(|rule| rule.strip_prefix('!')) {
+        let path = format!("{}/../{allowed}", env!("CARGO_MANIFEST_DIR"));
+        assert!(std::fs::exists(path).unwrap(), "{allowed}");
+    }
+    for file in ["secret", "*.token", "*.key", "s3.env", "invitation", "users.json", "data"] {
         assert!(of_commits.lines().any(|line| line == format!("/{file}")), "{file}");
     }
 }

@@ -111,7 +111,38 @@ async fn a_copy_does_not_start_beside_its_original_under_one_address() -> Result
     let still_runs = format!("node 3 still runs at {}", cluster.address(3));
     ensure!(output.status.code() == Some(2) && text(&output).contains(&still_runs), "{output:?}");
     assert_eq!(cluster.roles().await, "VVV");
+
+    // The original is down for a moment.
+    cluster.kill(3)?;
+    let flags = ["--address", cluster.address(3), "--listen", &free_address()?];
+    let output = serve(&dir, &flags).await?;
+    let advice = format!("add --moved-from {}", cluster.address(3));
+    ensure!(output.status.code() == Some(2) && text(&output).contains(&advice), "{output:?}");
     Ok(())
+}
+
+/// As in a container with a published port.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_starts_behind_a_forwarded_port() -> Result<()> {
+    let mut cluster = Cluster::start(3).await?;
+    insert(&cluster, ROWS).await?;
+    cluster.kill(3)?;
+    replace_by_copy(&cluster, 3)?;
+
+    let (published, inner) =
+        (tokio::net::TcpListener::bind(cluster.address(3)).await?, free_address()?);
+    cluster.flag(3, &["--listen", &inner]);
+    tokio::spawn(async move {
+        while let Ok((mut outer, _)) = published.accept().await {
+            let Ok(mut inner) = tokio::net::TcpStream::connect(&inner).await else { continue };
+            tokio::spawn(
+                async move { tokio::io::copy_bidirectional(&mut outer, &mut inner).await },
+            );
+        }
+    });
+    cluster.restart(3)?;
+    let takes_part = async || Ok(cluster.log(3).contains("this copy takes part").then_some(()));
+    wait_for("the copy", takes_part).await
 }
 
 /// Returns the backups of `shop` below a destination.

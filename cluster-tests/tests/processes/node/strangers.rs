@@ -77,7 +77,8 @@ async fn a_founder_joins_no_cluster_that_only_calls_it() -> Result<()> {
     for node in [&early, &late] {
         ensure!(!node.databases_with_members(2).await?.contains("shop"));
     }
-    assert_eq!(count(&production).await?, 1);
+    let members = printed(&quire_on(production.address(1), &["cluster", "list", "--json"])?)?;
+    ensure!(!members.contains(&first), "{members}");
     Ok(())
 }
 

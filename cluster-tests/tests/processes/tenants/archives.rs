@@ -298,5 +298,7 @@ async fn an_import_of_users_moves_no_token_and_says_what_it_reaches() -> Result<
     run(&new, &["user", "import", file])?;
     warned(&new.quire(&["restore", "t_*", backups])?, "the tokens and roles of t_a reach")?;
     run(&new, &["user", "remove", "app"])?;
-    warned(&new.quire(&["user", "import", file])?, "go by name, and now reach t_a")
+    run(&new, &["user", "import", file])?;
+    assert_eq!(with_tokens(&new).await?, ["t_a"]);
+    Ok(())
 }

@@ -66,6 +66,16 @@ impl Line {
         self.name.split('-').next().unwrap_or_default()
     }
 
+    /// Returns the file of its last backup.
+    pub fn last_backup(&self) -> Option<&Place> {
+        self.backups().next_back().map(|it| &it.file.place)
+    }
+
+    /// Returns the place that has its archive.
+    pub fn destination(&self) -> Option<Place> {
+        self.directory.parent()?.parent()
+    }
+
     pub(super) fn backups(&self) -> impl DoubleEndedIterator<Item = &Piece> {
         self.pieces.iter().filter(|it| it.is_backup())
     }

@@ -3,6 +3,7 @@
 //! *Invariant*: a token is the only line on stdout, so that `> FILE` saves it.
 
 pub(crate) mod accounts;
+mod holders;
 pub(crate) mod saved;
 
 use std::path::PathBuf;
@@ -115,6 +116,9 @@ pub enum UserCommand {
         /// Leave the backup schedules out
         #[arg(long)]
         no_schedules: bool,
+        /// Also import tokens and roles that were given for another database of their name
+        #[arg(long)]
+        keep_tokens: bool,
     },
 }
 
@@ -187,8 +191,9 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             say("the token is removed");
         }
         UserCommand::Export { file } => saved::export(api, file).await?,
-        UserCommand::Import { file, no_schedules } => {
-            saved::import(api, file, !no_schedules, check).await?
+        UserCommand::Import { file, no_schedules, keep_tokens } => {
+            let wish = saved::Wish { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
+            saved::import(api, file, wish, check).await?
         }
     }
     Ok(())

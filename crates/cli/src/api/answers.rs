@@ -13,6 +13,7 @@ use serde::Deserialize;
 pub(crate) struct ClusterState {
     /// Id of the member that has answered.
     pub node: u64,
+    pub cluster: Option<String>,
     pub term: u64,
     /// `None` while the member knows no leader.
     pub leader: Option<u64>,

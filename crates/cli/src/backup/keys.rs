@@ -82,7 +82,7 @@ pub(super) async fn encrypt(api: &Api, keys: &[String], is_off: bool) -> Result<
         serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
     match keys.is_empty() {
         true => say("schedules and archives are not encrypted"),
-        false => say(format_args!("schedules and archives are encrypted for {}", keys.join(", "))),
+        false => say(format_args!("backups and archives are encrypted for {}", keys.join(", "))),
     }
     Ok(())
 }

@@ -237,9 +237,12 @@ async fn check_target(args: &RestoreArgs) -> Result<()> {
 
 /// A restore into a file has no running cluster.
 async fn survey(request: &Request<'_>, keys: &Identities) -> Result<(Source, Option<Running>)> {
-    let source = latest::survey(request, keys).await?;
+    let mut source = latest::survey(request, keys).await?;
     if request.args.file.is_some() {
         return Ok((source, None));
+    }
+    if source.settings.is_none() && source.keys.is_empty() {
+        source.keys = source::last_keys(&source.saved, keys).await;
     }
     let running = Running::read(request, &source).await?;
     Ok((source, Some(running)))

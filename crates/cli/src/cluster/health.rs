@@ -44,12 +44,18 @@ pub struct HealthArgs {
 pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
     let addresses = args.server.addresses();
     let answers = addresses.iter().map(|address| {
-        let warnings =
-            async move { if args.live { Ok(Vec::new()) } else { warnings(address, args).await } };
-        join(check_one(address, args), warnings)
+        let state = async move {
+            if args.live { Ok(Default::default()) } else { state(address, args).await }
+        };
+        join(check_one(address, args), state)
     });
     let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
-    for (address, (answer, warnings)) in addresses.iter().zip(join_all(answers).await) {
+    let mut clusters = BTreeSet::new();
+    for (address, (answer, state)) in addresses.iter().zip(join_all(answers).await) {
+        let warnings = state.map(|(cluster, warnings)| {
+            clusters.extend(cluster);
+            warnings
+        });
         match answer {
             Ok(finding) => {
                 say(format_args!("{address}: {finding}"));
@@ -80,6 +86,7 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
         findings.len() <= 1,
         "these nodes name different leaders: if that lasts, they belong to different clusters"
     );
+    ensure!(clusters.len() <= 1, "these nodes belong to different clusters");
     Ok(())
 }
 
@@ -104,8 +111,8 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
     Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))
 }
 
-/// Returns the warnings of one node. Fails for a node of a version without HTTP.
-async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String>> {
+/// Returns the cluster and the warnings of one node. Fails for a node of a version without HTTP.
+async fn state(address: &str, args: &HealthArgs) -> anyhow::Result<(Option<String>, Vec<String>)> {
     let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
     let cluster: ClusterState = api.get_as("/cluster").await?;
     let mut warnings: Vec<String> =
@@ -118,5 +125,5 @@ async fn warnings(address: &str, args: &HealthArgs) -> anyhow::Result<Vec<String
             api.get_as("/cluster?leader").await.context("it got no answer from the leader")?;
         warnings.extend(of_leader.unreachable.as_deref().map(one_line));
     }
-    Ok(warnings)
+    Ok((cluster.cluster, warnings))
 }

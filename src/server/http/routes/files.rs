@@ -7,6 +7,7 @@
 //! *Invariant*: a few megabytes of a file are in memory at a time. A failed upload changes nothing.
 
 mod erasures;
+mod grants;
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -202,14 +203,34 @@ pub(super) async fn put_backup(call: HttpRequest) -> Answer {
     let (name, _held) = admit_upload(&call, "restore").await?;
     let decoder = BackupDecoder::open(body_pieces(&call)).await.map_err(refused)?;
     let Header { page_size, pages, digest, .. } = decoder.header;
+    check_grants(&call, &name, &decoder.header).await?;
     let next = async |mut decoder: BackupDecoder<Pieces>| {
         Ok(decoder.next().await?.map(|it| (it, decoder)))
     };
     let (replace, check) = (call.flag("replace")?, !call.flag("no_check")?);
-    let target = ImportTarget { name: name.as_str().into(), page_size, pages, replace, check };
     let state = SavedState::of_backup(&decoder.header);
+    let lineage = state.lineage().filter(|_| state.name == name.as_str()).unwrap_or_default();
+    let name = format!("{name}{}{digest:032x},{lineage}", origins::RESTORE).as_str().into();
+    let target = ImportTarget { name, page_size, pages, replace, check };
     let pages = Box::pin(futures::stream::try_unfold(decoder, next));
     upload(&call, target, state, Some(digest), pages).await
+}
+
+async fn check_grants(
+    call: &HttpRequest,
+    name: &DatabaseName,
+    backup: &Header,
+) -> Result<(), Problem> {
+    call.catch_up().await?;
+    let (roles, tokens) = call.context().access.rules().granted_on(name.as_str());
+    let is_safe = call.flag("keep_tokens")? || (roles.is_empty() && tokens.is_empty());
+    if is_safe || grants::are_for(call.member(), name, backup).await? {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "{name} may not be the saved database of that name, and its tokens and roles would reach \
+         the restored rows. If those are another customer's, revoke them. If not, add ?keep_tokens"
+    )))
 }
 
 /// Makes a new database with the content of one version. This member keeps that version until the
@@ -322,8 +343,8 @@ async fn import(
         let options = Options { dial, call_timeout: STEP_MAX, create: false, ..Options::default() };
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
-        let mut erasures = state
-            .map(|it| Erasures::new(client.clone(), target.name.to_string(), target.replace, it));
+        let name = origins::Import::parse(&target.name.to_string()).0.to_owned();
+        let mut erasures = state.map(|it| Erasures::new(client.clone(), name, target.replace, it));
 
         let mut import = client.import(target).await.map_err(explain)?;
         let sent = send(&call, &mut import, erasures.as_mut(), digest, pages).await;

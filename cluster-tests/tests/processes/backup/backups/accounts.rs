@@ -48,7 +48,7 @@ async fn a_new_cluster_gets_the_users_and_schedules_of_a_lost_one() -> Result<()
         ("\"write\"", "\"wirte\"", "the user \"ada\""),
         ("m=19456", "m=99999999", "no Argon2id hash"),
         ("\"hash\": \"", "\"hash\": \"x", "hexadecimal digits"),
-        ("\"format\": 1", "\"format\": 3", "newer version"),
+        ("\"format\": 3", "\"format\": 4", "newer version"),
         ("\"*\": \"admin\"", "\"*\": \"read\"", "no admin"),
         ("}", "", "is damaged"),
     ] {

@@ -247,15 +247,15 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
     let new = start_another().await?;
     create(&new, "books", []).await?;
     let all = |place| format!("restore --all {place} --as-of latest --no-archives");
-    says(&new, &all(&place), 1, &["books: this place has no file of it"])?;
+    says(&new, &all(&place), 1, &["books: it has no archive here"])?;
 
     let schema = new.scratch("schema.sql");
     fs::write(&schema, format!("{TABLE};"))?;
     run(&new, &format!("import --replace books {schema}"))?;
     run(&new, "database drop shop")?;
-    says(&new, &all(&place), 1, &["books: this place has no file of it"])?;
+    says(&new, &all(&place), 1, &["books: it has no archive here"])?;
     let backups = format!("restore --all {place} --replace");
-    says(&new, &backups, 1, &["books: this place has no file of it"])?;
+    says(&new, &backups, 1, &["books: it has no archive here"])?;
 
     run(&new, "database drop books")?;
     says(&new, &all(&other), 1, &["shop: ", "unless you have restored it from there"])?;
@@ -281,7 +281,7 @@ async fn a_database_that_was_created_again_is_not_back() -> Result<()> {
         run(&cluster, &format!("database drop {name}"))?;
     }
     create(&cluster, "books", []).await?;
-    says(&cluster, &all, 1, &["books: this place has no file of it"])?;
+    says(&cluster, &all, 1, &["books: it has no archive here"])?;
     assert_eq!(rows(&cluster, "shop").await?, [1]);
     Ok(())
 }

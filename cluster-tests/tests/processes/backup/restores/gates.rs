@@ -91,6 +91,30 @@ async fn a_clients_commit_is_replaced_only_on_request() -> Result<()> {
     Ok(())
 }
 
+/// The application runs `CREATE TABLE IF NOT EXISTS` when it reconnects.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> {
+    let schema = tempfile::tempdir()?;
+    let (_old, place) = lose(&schema, "archive on").await?;
+    let new = start_another_with(gated(1, &schema)?).await?;
+    create(&new, "crm", []).await?;
+
+    let all = format!("restore --all {place} --as-of latest");
+    let said = says(&new, &format!("{all} --only-missing"), 1, &["restore it alone, with "])?;
+    for _ in 0..2 {
+        settle(&new).await?;
+        says(&new, &format!("{all} --replace"), 1, &["crm: the archived cluster was restored"])?;
+    }
+
+    let advice = said.split("alone, with ").nth(1).and_then(|it| it.split(';').next());
+    run(&new, &format!("restore crm {place} --as-of latest {}", advice.context("flags")?))?;
+    settle(&new).await?;
+    let rehearsal = start_another().await?;
+    run(&rehearsal, &format!("{all} --no-archives"))?;
+    assert_eq!(rows(&rehearsal, "crm").await?, [2]);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_leader_keeps_a_commit_that_comes_during_the_restore() -> Result<()> {
     let cluster = Cluster::start(1).await?;

@@ -58,6 +58,26 @@ async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> {
+    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
+    create(&old, "far", [7]).await?;
+    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("archive on far {}", old.scratch("elsewhere")))?;
+    insert(&old, "far", [8]).await?;
+    settle(&old).await?;
+    old.kill(1)?;
+
+    for form in FORMS {
+        let new = start_another().await?;
+        let all = format!("restore --all {place} {form} --no-archives");
+        says(&new, &all, 1, &["It was archived to", "--allow-stale restores its backup"])?;
+        run(&new, &format!("{all} --allow-stale --only-missing"))?;
+        assert_eq!(state(&new).await?, "far [7], shop [1]", "{form}");
+    }
+    Ok(())
+}
+
 /// That is also the state of a healthy cluster, for one interval after each run of its schedule.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_has_what_came_after_the_archive() -> Result<()> {

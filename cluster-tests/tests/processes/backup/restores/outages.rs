@@ -144,7 +144,7 @@ async fn a_database_that_only_the_settings_know_is_named() -> Result<()> {
 
     let new = start_another().await?;
     let all = format!("restore --all {mirror} --as-of latest --no-archives");
-    says(&new, &all, 1, &["orders: this place has no file of it"])?;
+    says(&new, &all, 1, &["orders: it has no archive here"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

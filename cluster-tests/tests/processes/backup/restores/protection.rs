@@ -12,6 +12,15 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     run(&cluster, "user token app --database t_acme")?;
     run(&cluster, &format!("backup t_acme {place}"))?;
     let restore = format!("restore t_acme {place}");
+    let backup = http(&cluster).send("GET /db/t_acme/backup", "").await?.body;
+    let upload = async |options: &str| {
+        let line = format!("PUT /db/t_acme/backup?replace{options}");
+        http(&cluster).send_bytes(&line, backup.clone()).await
+    };
+    for row in [5, 6] {
+        insert(&cluster, "t_acme", [row]).await?;
+        assert_eq!(upload("").await?.status, 200);
+    }
     run(&cluster, &format!("{restore} --replace"))?;
 
     run(&cluster, "database drop t_acme")?;
@@ -23,8 +32,10 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     create(&cluster, "t_acme", [2]).await?;
     refused(&format!("{restore} --replace"))?;
     refused(&format!("restore --all {place} --replace"))?;
+    upload("").await?.refuses(400, "REFUSED")?;
     assert_eq!(rows(&cluster, "t_acme").await?, [2]);
 
+    assert_eq!(upload("&keep_tokens").await?.status, 200);
     run(&cluster, &format!("{restore} --replace --keep-tokens"))?;
     assert_eq!(rows(&cluster, "t_acme").await?, [1]);
 
@@ -32,6 +43,54 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     let new = start_another().await?;
     run(&new, "user add app --role t_acme=write")?;
     run(&new, &format!("restore --all {place}")).map(drop)
+}
+
+/// The export is later than the backups, or earlier than the name's new customer.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
+    let old = Cluster::start(1).await?;
+    let [place, first, second] = ["place", "first", "second"].map(|it| old.scratch(it));
+    run(&old, "user add app --role t_*=write")?;
+    for name in ["t_acme", "t_stays"] {
+        create(&old, name, [1]).await?;
+        run(&old, &format!("user token app --database {name}"))?;
+    }
+    run(&old, &format!("backup --all {place}"))?;
+    run(&old, &format!("user export {first}"))?;
+    run(&old, "database drop t_acme")?;
+    create(&old, "t_acme", [2]).await?;
+    run(&old, "user token app --database t_acme")?;
+    run(&old, &format!("user export {second}"))?;
+    let refusal = ["tokens and roles of t_acme are left out", "--keep-tokens"];
+    says(&old, &format!("user import {first}"), 1, &refusal)?;
+
+    let new = start_another().await?;
+    run(&new, &format!("restore --all {place}"))?;
+    says(&new, &format!("user import {second}"), 1, &refusal)?;
+    let tokens = async || {
+        let users = http(&new).ok("GET /accounts", "").await?;
+        anyhow::Ok(users["users"][0]["tokens"].as_array().map_or(0, Vec::len))
+    };
+    assert_eq!(tokens().await?, 1);
+    let said = says(&new, &format!("user import {first}"), 0, &[])?;
+    ensure!(!said.contains("note:"), "{said}");
+    run(&new, &format!("user import {second} --keep-tokens"))?;
+    assert_eq!(tokens().await?, 3);
+
+    // Databases that come from dumps have no history to compare.
+    let moved = start_another().await?;
+    create(&moved, "t_acme", [2]).await?;
+    run(&moved, &format!("user import {second}")).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_stored_export_with_lineages_is_read() -> Result<()> {
+    const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/saved-accounts-3.json");
+    let (old, new) = (Cluster::start(1).await?, start_another().await?);
+    create(&old, "shop", [1]).await?;
+    run(&old, &format!("backup shop {}", old.scratch("place")))?;
+    run(&new, &format!("restore shop {}", old.scratch("place")))?;
+    says(&new, &format!("user import {SAMPLE}"), 1, &["roles of shop are left out"]).map(drop)
 }
 
 fn is_encrypted(place: &str) -> Result<bool> {
@@ -89,5 +148,13 @@ async fn encrypted_backups_reach_no_plain_archive() -> Result<()> {
     run(&new, &format!("restore --all {place} --identity {identity}"))?;
     let keys = says(&new, "backup encrypt", 0, &[&key])?;
     ensure!(!keys.contains(&given_up), "{keys}");
+
+    run(&old, &format!("archive on shop {place}"))?;
+    for words in [one.clone(), format!("{one} --as-of latest")] {
+        let new = start_another().await?;
+        says(&new, &words, 0, &[&format!("set encryption for {key}\n")])?;
+        run(&new, &format!("backup shop {}", new.scratch("again")))?;
+        ensure!(is_encrypted(&new.scratch("again"))?);
+    }
     Ok(())
 }

@@ -211,7 +211,6 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     let new = start_another().await?;
     run(&new, &format!("archive on --all {}", new.scratch("own")))?;
     let all = format!("restore --all {place} --as-of latest --identity {identity}");
-    says(&new, &all, 1, &["without encryption"])?;
     let one = format!("restore shop {place} --identity {identity} --dry-run");
     for words in [&one, &format!("{one} --as-of latest")] {
         says(&new, words, 1, &["without encryption"])?;
@@ -219,8 +218,7 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     }
     assert_eq!(databases(&new).await?, [""; 0]);
 
-    run(&new, &format!("backup encrypt {public}"))?;
-    says(&new, &all, 1, &["the users and settings"])?;
+    says(&new, &all, 1, &[&format!("set encryption for {public}"), "the users and settings"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }

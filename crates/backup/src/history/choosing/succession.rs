@@ -117,10 +117,17 @@ impl Survey {
     /// an operator has restored or dropped them since. Each comes with the predecessor that had it.
     pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
         let Some(own) = self.facts_of(cluster) else { return Vec::new() };
-        // Any client can create an empty database of that name.
-        let is_stray = |it: &Known| it.origin == Some(Origin::Created) && it.until_ms.is_none();
-        let has_had =
-            |name: &str| own.databases.iter().any(|it| it.has_had_name(name) && !is_stray(it));
+        // Any client can create an empty database of that name. A restore from its own archive only
+        // continues that one.
+        let lineage =
+            |it: &Known| it.lineage.clone().unwrap_or_else(|| format!("{cluster}-{}", it.id));
+        let living = own.databases.iter().filter(|it| it.until_ms.is_none());
+        let created = own.databases.iter().filter(|it| it.origin == Some(Origin::Created));
+        let strays =
+            &BTreeSet::from_iter(living.map(lineage)) & &BTreeSet::from_iter(created.map(lineage));
+        let has_had = |name: &str| {
+            own.databases.iter().any(|it| it.has_had_name(name) && !strays.contains(&lineage(it)))
+        };
         let partial = own.restored_from.iter().filter(|it| it.is_partial);
 
         let mut left = Vec::new();

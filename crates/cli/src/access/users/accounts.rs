@@ -59,6 +59,11 @@ impl Accounts {
         }
     }
 
+    /// Returns the names and sets that have a token or a role of their own.
+    pub(crate) fn granted_names(&self) -> BTreeSet<&str> {
+        Accounts { access: String::new(), users: Vec::new() }.names_granted_by(self)
+    }
+
     /// Returns the names of the databases on which an import of `saved` would add a token or a role.
     pub(crate) fn names_granted_by<'a>(&self, saved: &'a Accounts) -> BTreeSet<&'a str> {
         let ids: BTreeSet<&String> =

@@ -16,6 +16,7 @@ use quire_base::limits;
 use quire_client::{Client, Options, Schedule};
 
 use super::accounts::Accounts;
+use super::holders::Holders;
 use super::warn;
 use crate::api::{Api, Refused};
 use crate::backup::keys::write_new;
@@ -25,8 +26,8 @@ use crate::data::sets::some_of;
 use crate::piped;
 use crate::process::{note, say};
 
-/// Format 2 has `recipients`. A file without any has format 1, which earlier releases read.
-const FORMAT: u32 = 2;
+/// Format 2 has `recipients`, and format 3 `holders`. A file has the lowest one that fits.
+const FORMAT: u32 = 3;
 
 /// Fails if a node would refuse the `accounts` of this file.
 pub type CheckAccounts = fn(&[u8]) -> Result<()>;
@@ -40,6 +41,14 @@ struct Saved {
     /// The public keys for which the schedules encrypt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     recipients: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    holders: Option<Holders>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Wish {
+    pub with_schedules: bool,
+    pub keeps_tokens: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -95,8 +104,9 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
         Err(error) if error.downcast_ref().is_some_and(is_unknown) => Vec::new(),
         recipients => recipients?,
     };
-    let format = if recipients.is_empty() { 1 } else { FORMAT };
-    let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients };
+    let holders = Holders::read(api, &Accounts::deserialize(&accounts)?).await?;
+    let format = if holders.is_some() { FORMAT } else { 1 + u32::from(!recipients.is_empty()) };
+    let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients, holders };
     for status in client(api)?.schedules().await.map_err(explain)? {
         let Schedule { database, destination, every_ms, keep } = status.schedule;
         let (database, destination) = (database.to_string(), destination.to_string());
@@ -133,14 +143,9 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
     Ok(saved)
 }
 
-pub(super) async fn import(
-    api: &Api,
-    path: &Path,
-    with_schedules: bool,
-    check: CheckAccounts,
-) -> Result<()> {
+pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccounts) -> Result<()> {
     let saved = read(path, check).with_context(|| path.display().to_string())?;
-    apply(api, saved, with_schedules).await
+    apply(api, saved, wish).await
 }
 
 /// Returns the databases on which an import of `saved` would add a token or a role.
@@ -154,10 +159,27 @@ async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Resul
     Ok(names)
 }
 
-async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
-    let Saved { accounts, schedules, recipients: keys, .. } = saved;
+/// Removes the new tokens and roles that would reach another database than they were given for.
+/// Returns their names.
+async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &Holders) -> Result<Vec<String>> {
+    let present: Accounts = api.get_as("/accounts").await?;
+    let mut saved = Accounts::deserialize(&*accounts)?;
+    let passed_on = holders.passed_on(api, &present.names_granted_by(&saved)).await?;
+    let withheld = Vec::from_iter(saved.remove_grants(&passed_on));
+    *accounts = serde_json::to_value(saved)?;
+    Ok(withheld)
+}
+
+async fn apply(api: &Api, saved: Saved, wish: Wish) -> Result<()> {
+    let Saved { mut accounts, schedules, recipients: keys, holders, .. } = saved;
+    let with_schedules = wish.with_schedules;
     // Fails early for a caller that is no admin.
     let was_open = api.get("/users").await?["access"] == "open";
+
+    let withheld = match holders.as_ref().filter(|_| !wish.keeps_tokens) {
+        Some(holders) => withhold_grants(api, &mut accounts, holders).await?,
+        None => Vec::new(),
+    };
 
     // A schedule makes its first backup at once, and that must not be a plain one.
     if with_schedules && !keys.is_empty() && recipients(api).await?.is_empty() {
@@ -179,10 +201,10 @@ async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
     // The import is no worse for a note that cannot be made.
     let reached = databases_reached_by(api, &client, &accounts).await.unwrap_or_default();
     put_accounts(api, accounts.clone()).await?;
-    if !reached.is_empty() {
+    if !reached.is_empty() && holders.is_none() {
         note(format_args!(
-            "note: tokens and roles go by name, and now reach {}. If such a name was another \
-             customer's at the time of the export, revoke them",
+            "note: this file does not say whose a name was, and its tokens and roles now reach {}. \
+             If such a name was another customer's at the time of the export, revoke them",
             some_of(&reached)
         ));
     }
@@ -194,6 +216,12 @@ async fn apply(api: &Api, saved: Saved, with_schedules: bool) -> Result<()> {
         failures.is_empty(),
         "{}; fix that and import the file again, or use --no-schedules",
         failures.join("; ")
+    );
+    ensure!(
+        withheld.is_empty(),
+        "the tokens and roles of {} are left out, because they were given for another database of \
+         that name: make new ones, or give --keep-tokens",
+        some_of(&withheld)
     );
     Ok(())
 }

@@ -186,7 +186,7 @@ async fn survey_several(
     let takes_backups =
         |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
     if takes_backups("") && has_only_backups(request, &place, &whole).await? {
-        let mut source = super::backups::several(request, &place, keys).await?;
+        let mut source = super::backups::several(request, &place).await?;
         if takes_backups(&source.cluster) {
             let text = format!("{place} has no current archive, so no users or settings come back");
             source.doubts.push(Doubt::new(Kind::Remark, text));

@@ -134,11 +134,7 @@ pub(super) fn may_succeed(backup: &Backup, header: &Header, line: &Line) -> bool
 }
 
 /// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
-pub(super) async fn several(
-    request: &Request<'_>,
-    place: &Place,
-    keys: &Identities,
-) -> Result<Source> {
+pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Source> {
     let lists = Lists::read(place).await?;
     let (found, mut unlisted) = find_all(request, place).await?;
     if found.is_empty() {
@@ -178,24 +174,7 @@ pub(super) async fn several(
         let text = "all were dropped before the last run of backups: restore each by its name";
         source.doubts.push(Doubt::about("the databases", Kind::Lacking, text));
     }
-    source.keys = last_keys(&source.saved, keys).await;
     Ok(source)
-}
-
-/// Returns the public keys of those of `keys` that open the last of the backups.
-async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String> {
-    let files = saved.iter().filter_map(|it| match &it.files {
-        Files::Backup { file, taken_ms, .. } => Some((taken_ms, it.is_encrypted, file)),
-        Files::Line { .. } => None,
-    });
-    let Some((_, true, file)) = files.max_by_key(|it| (it.0, it.1)) else { return Vec::new() };
-    let mut fitting = Vec::new();
-    for (public, private) in keys.each() {
-        if BackupReader::open_with(file, &private).await.is_ok() {
-            fitting.push(public.to_owned());
-        }
-    }
-    fitting
 }
 
 async fn choose(

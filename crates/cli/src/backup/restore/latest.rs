@@ -157,7 +157,7 @@ fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Optio
 
 async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Result<Source> {
     let place = Place::parse(request.place.unwrap_or_default()).await?;
-    let mut source = backups::several(request, &place, keys).await?;
+    let mut source = backups::several(request, &place).await?;
     let survey = Survey::read(&place, None).await.unwrap_or_default();
     if request.args.allow_stale || survey.is_empty() {
         backups::add_without_backup(request, &mut source, &survey);

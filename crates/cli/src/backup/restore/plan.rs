@@ -160,7 +160,10 @@ impl<'a> Planner<'a, '_> {
                 Some(Doubt::new(Kind::OtherCluster, text))
             }
             // The survey of an archive has named its cluster.
-            _ => args.past.as_of.is_none().then(|| Doubt::new(Kind::Remark, what)),
+            _ if args.past.as_of.is_some() || source.saved.iter().any(|it| it.line().is_some()) => {
+                None
+            }
+            _ => Some(Doubt::new(Kind::Remark, what)),
         }
     }
 
@@ -189,7 +192,10 @@ impl<'a> Planner<'a, '_> {
 
         let is_own = self.running.identity.continues(&self.source.cluster);
         let lacks_keys = !is_own && !self.running.has_keys && !args.allow_plain;
-        if self.request.is_all() && self.source.settings.is_none() && lacks_keys {
+        // A cluster that is in use may save other databases, which must not need these keys.
+        let is_new = self.running.copied_in_plain.is_empty()
+            && self.running.databases.values().all(Present::awaits_data);
+        if (self.request.is_all() || is_new) && self.source.settings.is_none() && lacks_keys {
             plan.keys = &self.source.keys;
         }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
+use quire_backup::encryption::Identities;
 use quire_backup::history::{Line, Predecessor};
 use quire_backup::listing::Backup;
-use quire_backup::{Header, Place, encryption};
+use quire_backup::{BackupReader, Header, Place, encryption};
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 use super::doubts::Doubt;
@@ -155,6 +156,22 @@ impl Saved {
             Files::Line { line, .. } => Some(line),
         }
     }
+}
+
+/// Returns the public keys of those of `keys` that open the last of the saved backups.
+pub(super) async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String> {
+    let files = saved.iter().filter_map(|it| match &it.files {
+        Files::Backup { file, taken_ms, .. } => Some((*taken_ms, it.is_encrypted, file)),
+        Files::Line { line, .. } => Some((line.latest_ms(), it.is_encrypted, line.last_backup()?)),
+    });
+    let Some((_, true, file)) = files.max_by_key(|it| (it.0, it.1)) else { return Vec::new() };
+    let mut fitting = Vec::new();
+    for (public, private) in keys.each() {
+        if BackupReader::open_with(file, &private).await.is_ok() {
+            fitting.push(public.to_owned());
+        }
+    }
+    fitting
 }
 
 fn lineage_of(header: &Header) -> Option<String> {

@@ -9,14 +9,13 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use futures::future::OptionFuture;
 use hyper::Method;
 use serde_json::Value as Json;
 use tempfile::NamedTempFile;
 
 use quire_backup::erasures::{SavedState, place_of_backup};
 use quire_backup::history::Rebuilt;
-use quire_backup::{BackupReader, Header, Place};
+use quire_backup::{BackupReader, Header};
 use quire_client::side_files::check_none_beside;
 use quire_client::wire::code;
 use quire_client::{DriverError, ImportTarget};
@@ -137,23 +136,22 @@ impl Applier<'_> {
     }
 
     /// Returns what leads to the erasures that came after the saved version.
-    async fn found(&self, saved: &Saved, content: &Content) -> Result<Found> {
-        Ok(match (&saved.files, content) {
+    fn found(saved: &Saved, content: &Content) -> Found {
+        match (&saved.files, content) {
             (Files::Line { line, .. }, _) => {
-                let place = OptionFuture::from(self.request.place.map(Place::parse)).await;
-                Found { state: SavedState::of_line(line, saved.version), place: place.transpose()? }
+                Found { state: SavedState::of_line(line, saved.version), place: line.destination() }
             }
             (Files::Backup { file, .. }, Content::Backup(reader)) => Found {
                 state: SavedState::of_backup(reader.header()),
                 place: place_of_backup(file),
             },
             (Files::Backup { .. }, Content::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
-        })
+        }
     }
 
     /// Returns a temporary file beside `path`, in which the later erasures are repeated.
     async fn file_of(&self, saved: &Saved, content: Content, path: &Path) -> Result<NamedTempFile> {
-        let found = self.found(saved, &content).await?;
+        let found = Self::found(saved, &content);
         let cannot_write = || format!("cannot write {}", path.display());
         let file = match content {
             Content::Rebuilt(rebuilt, _) => rebuilt.file,
@@ -189,7 +187,7 @@ impl Applier<'_> {
 
         let name = saved.name.as_str();
         let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, args.replace)?;
-        let found = self.found(saved, &content).await?;
+        let found = Self::found(saved, &content);
         while let Some(pages) = content.next().await? {
             erasures.follow(Some(&pages), &self.erasures, &found).await?;
         }
@@ -211,7 +209,7 @@ impl Applier<'_> {
         let settings_before = self.read_replaced_settings(name).await;
         // Also where nothing is replaced, the restored state may precede an erasure.
         let mut erasures = Erasures::new(&args.cluster, name, &args.repeat, true)?;
-        let found = self.found(saved, &content).await?;
+        let found = Self::found(saved, &content);
 
         let (page_size, pages, digest) = content.shape();
         let check = !args.no_check;

@@ -103,7 +103,19 @@ impl Several<'_> {
                 saved.doubts.push(Doubt::of_error(&candidates.name, error));
             }
             match unsaved.map(|at| (at, source.unsaved[at].version_min)) {
-                Some((_, None)) => continue,
+                Some((at, None)) => {
+                    let doubt = &mut source.unsaved[at].doubt;
+                    if doubt.options.is_empty() {
+                        doubt.text += " (--allow-stale restores its backup here)";
+                    }
+                    continue;
+                }
+                // The doubt about the archive's later version stands.
+                Some(_)
+                    if self.lines_of(id).iter().any(|it| it.last_version() > header.version) =>
+                {
+                    continue;
+                }
                 Some((at, Some(version))) if header.version < version && seen.name.is_some() => {
                     let text = format!(
                         "{} (--allow-stale restores its backup of version {})",

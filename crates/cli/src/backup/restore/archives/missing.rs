@@ -223,13 +223,14 @@ impl Several<'_> {
                     && (has_several_places || matches!(lack, Lack::Files)) =>
             {
                 let place = shell_word(&archive.destination);
+                let why = if matches!(lack, Lack::Files) { "it has no archive here" } else { why };
                 let text = format!(
                     "{why}. It was archived to {place}: see `quire history {name} {place}`, unless \
                      you have restored it from there"
                 );
                 // A cluster with several places needs a restore from each.
                 let may_stay = has_several_places && !self.request.args.replace;
-                let version_min = version_min.filter(|_| self.request.accepts_stale());
+                let version_min = version_min.filter(|_| self.request.args.allow_stale);
                 Unsaved {
                     may_stay,
                     version_min,

@@ -66,8 +66,12 @@ impl<'a> Planner<'a, '_> {
             && !self.running.identity.continues(&self.source.cluster);
         let is_gated = self.running.gated.as_deref() == Some(name);
 
-        let text = "it exists here, but it began empty, and lacks the saved rows: restore it with \
-                    --replace";
+        // By then this cluster may have an archive of its own there.
+        let text = format!(
+            "it exists here, but it began empty, and lacks the saved rows: restore it alone, with \
+             --from-cluster {} --replace",
+            self.source.cluster
+        );
         let is_failure = takes_over || is_gated || present.has_rows != Some(true);
         Some(Doubt::about(name, if is_failure { Kind::Lacking } else { Kind::Stays }, text))
     }

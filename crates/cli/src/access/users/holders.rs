@@ -1,0 +1,67 @@
+//! Records for which database each token and role of an export was given. They go by name, and a name
+//! may pass to another customer.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use quire_base::DatabaseSet;
+
+use super::accounts::Accounts;
+use crate::api::answers::Listed;
+use crate::api::{Api, unless_refused};
+use crate::backup::identity::Identity;
+use crate::data::sets;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Holders {
+    cluster: String,
+    /// By name. A recovered cluster has had several ids, and its database has a lineage for each.
+    lineages: BTreeMap<String, Vec<String>>,
+}
+
+impl Holders {
+    /// Returns `None` if no database has a token or a role of its own.
+    pub(super) async fn read(api: &Api, accounts: &Accounts) -> Result<Option<Holders>> {
+        let (identity, databases) = granted(api, &accounts.granted_names()).await?;
+        let entry = |it: &Listed| (it.name.clone(), lineages(&identity, it));
+        let lineages = BTreeMap::from_iter(databases.iter().map(entry));
+        Ok((!lineages.is_empty()).then_some(Holders { cluster: identity.cluster, lineages }))
+    }
+
+    /// Returns those of `names` that another database is known to have now. One that was created or
+    /// imported in another cluster has no history to compare.
+    pub(super) async fn passed_on(
+        &self,
+        api: &Api,
+        names: &BTreeSet<&str>,
+    ) -> Result<BTreeSet<String>> {
+        let (identity, mut databases) = granted(api, names).await?;
+        databases.retain(|present| {
+            let Some(saved) = self.lineages.get(&present.name) else { return false };
+            (restored_lineage(present).is_some() || identity.continues(&self.cluster))
+                && !lineages(&identity, present).iter().any(|it| saved.contains(it))
+        });
+        Ok(databases.into_iter().map(|it| it.name).collect())
+    }
+}
+
+async fn granted(api: &Api, names: &BTreeSet<&str>) -> Result<(Identity, Vec<Listed>)> {
+    let listed = unless_refused(sets::list(api, &DatabaseSet::all()).await)?;
+    let mut databases = listed.flatten().unwrap_or_default();
+    databases.retain(|it| names.contains(it.name.as_str()));
+    Ok((Identity::read(api).await?, databases))
+}
+
+fn restored_lineage(database: &Listed) -> Option<&String> {
+    database.import.as_ref()?.lineage.as_ref()
+}
+
+fn lineages(identity: &Identity, database: &Listed) -> Vec<String> {
+    if let Some(lineage) = restored_lineage(database) {
+        return vec![lineage.clone()];
+    }
+    let clusters = identity.recovered_from.iter().chain([&identity.cluster]);
+    clusters.map(|cluster| format!("{cluster}-{}", database.id)).collect()
+}

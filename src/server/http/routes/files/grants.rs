@@ -1,0 +1,30 @@
+//! Judges who will reach the rows of an uploaded backup, as `quire restore` does. Tokens and roles
+//! stay with a name, which may have passed to another customer.
+
+use std::sync::Arc;
+
+use crate::member::{Failure, Member, naming, origins};
+use quire_backup::Header;
+use quire_backup::erasures::SavedState;
+use quire_backup::owner::cluster_name;
+use quire_base::DatabaseName;
+
+/// True if the tokens and roles of `name` were given for the database of `backup`.
+pub(super) async fn are_for(
+    member: &Arc<Member>,
+    name: &DatabaseName,
+    backup: &Header,
+) -> Result<bool, Failure> {
+    let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
+    clusters.extend(naming::clusters(member).await?.into_iter().map(|(cluster, _)| cluster));
+    let state = SavedState::of_backup(backup);
+    let own_id = state.id_in(|cluster| clusters.iter().any(|it| it == cluster));
+
+    let present = member.catalog().by_name(name).filter(|it| it.applied().version > 0);
+    // A new cluster may get its users first. In the backup's own one, a drop has removed its grants.
+    let Some(present) = present else { return Ok(own_id.is_none()) };
+    let lineage = origins::lineage(member, present.id()).await?;
+    Ok(own_id == Some(present.id())
+        || state.lineage() == Some(&lineage)
+        || present.applied().digest == backup.digest)
+}
