@@ -222,7 +222,11 @@ impl Run {
             databases.extend(set.contains(&name).then_some(Listed { id, name, version }));
         }
         let now = member.env().clock.unix();
-        Inventory::new(cluster, set, now, log_index, databases).write(&self.destination).await
+        let mut list = Inventory::new(cluster, set, now, log_index, databases);
+        let archived = archives::list(member).await?.into_iter();
+        list.archived_to
+            .extend(archived.filter(|it| set.contains(&it.database)).map(|it| it.destination));
+        list.write(&self.destination).await
     }
 
     /// Returns the databases of the set that are not `listed` under their present names, and adds

@@ -3,6 +3,7 @@
 //!
 //! *Invariant*: a list has each database of its set, also one that got no backup.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -33,6 +34,9 @@ pub struct Inventory {
     /// The list has all changes up to this entry of the cluster's log.
     pub log_index: u64,
     pub databases: Vec<Listed>,
+    /// The destinations of their archives, as far as the writer may know them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub archived_to: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +58,8 @@ impl Inventory {
     ) -> Inventory {
         let taken = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + unix).to_string();
         let prefix = set.prefix().to_owned();
-        Inventory { format: FORMAT, cluster, prefix, taken, log_index, databases }
+        let archived_to = BTreeSet::new();
+        Inventory { format: FORMAT, cluster, prefix, taken, log_index, databases, archived_to }
     }
 
     pub fn covers(&self, name: &str) -> bool {
@@ -135,6 +140,7 @@ mod tests {
         let list = sample();
         assert_eq!(list.file_name(), "3af0bf3e3249e19a-t_all.json");
         assert_eq!(list.databases[0], Listed { id: 4, name: "t_acme".to_owned(), version: 12 });
+        assert!(list.archived_to.contains("s3://bucket/quire"));
         assert!(list.covers("t_new") && !list.covers("shop"));
     }
 

@@ -62,6 +62,21 @@ pub(crate) async fn clusters(member: &Member) -> Result<Vec<(String, u64)>, Fail
     Ok(read(member, sql.to_owned()).await?.into_iter().filter_map(cluster).collect())
 }
 
+/// Returns the clusters that this one was recovered from. Its databases have kept their ids.
+pub(crate) async fn recovered_from(member: &Member) -> Result<Vec<String>, Failure> {
+    let mut all = Vec::from_iter(clusters(member).await?.into_iter().map(|(cluster, _)| cluster));
+    for value in read(member, "SELECT cluster FROM replaced_clusters".to_owned()).await?.concat() {
+        if let Value::Text(cluster) = value
+            && !all.contains(&cluster.to_string())
+        {
+            all.push(cluster.to_string());
+        }
+    }
+    let own = cluster_name(member.network().cluster());
+    all.retain(|cluster| Some(cluster) != own.as_ref());
+    Ok(all)
+}
+
 /// On the leader.
 pub(crate) async fn note_cluster(
     member: &Arc<Member>,

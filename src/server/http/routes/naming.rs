@@ -19,8 +19,6 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
     call.at_leader(|| async {
         member.confirm_by_quorum().await?;
         let cluster = cluster_name(member.network().cluster());
-        let noted = naming::clusters(member).await?.into_iter().map(|(id, _)| id);
-        let ancestors: Vec<String> = noted.filter(|id| Some(id) != cluster.as_ref()).collect();
         let name = naming::name(member).await?;
         let provenance = match call.option("database_id").and_then(|id| id.parse().ok()) {
             Some(id) => Some(Provenance::of(member, id).await?),
@@ -29,7 +27,7 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
         Ok(json(&json!({
             "cluster": cluster,
             "name": name,
-            "recovered_from": ancestors,
+            "recovered_from": naming::recovered_from(member).await?,
             "restored_from": naming::predecessors(member).await?,
             "is_imported": provenance.as_ref().map(Provenance::is_imported),
             "lineage": provenance.and_then(|it| it.lineage),

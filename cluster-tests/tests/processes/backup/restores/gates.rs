@@ -101,8 +101,10 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
 
     let all = format!("restore --all {place} --as-of latest");
     let said = says(&new, &format!("{all} --only-missing"), 1, &["restore it alone, with "])?;
+    insert(&new, "main", [5]).await?;
     for _ in 0..2 {
         settle(&new).await?;
+        says(&new, &format!("{all} --only-missing"), 1, &["crm: "])?;
         says(&new, &format!("{all} --replace"), 1, &["crm: the archived cluster was restored"])?;
     }
 
@@ -113,6 +115,23 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
     run(&rehearsal, &format!("{all} --no-archives"))?;
     assert_eq!(rows(&rehearsal, "crm").await?, [2]);
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_new_clusters_own_backups_hide_no_database_that_was_left_behind() -> Result<()> {
+    let schema = tempfile::tempdir()?;
+    let (_old, place) = lose(&schema, "backup").await?;
+    let new = start_another().await?;
+    create(&new, "crm", []).await?;
+    let all = format!("restore --all {place} --only-missing");
+    says(&new, &all, 1, &["crm: it exists here"])?;
+    run(&new, &format!("backup --all {place}"))?;
+
+    let said = says(&new, &all, 1, &["crm: this cluster was restored without it"])?;
+    let advice = said.split("alone, with ").nth(1).and_then(|it| it.split(',').next());
+    run(&new, &format!("restore crm {place} {}", advice.context("flags")?))?;
+    assert_eq!(rows(&new, "crm").await?, [2]);
+    run(&new, &all).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -78,6 +78,22 @@ async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> 
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_name_the_place_of_their_archives() -> Result<()> {
+    let (old, archive) = start_with_shop(Options::new(1), &[1]).await?;
+    let (by_hand, scheduled) = (old.scratch("by_hand"), old.scratch("scheduled"));
+    run(&old, &format!("backup --all {by_hand}"))?;
+    run(&old, &format!("backup schedule add --all {scheduled} --every 1h --keep 1"))?;
+    let list = Path::new(&scheduled).join(format!("_lists/{}-all.json", id_of(&old)?));
+    wait_for("the schedule", async || Ok(list.exists().then_some(()))).await?;
+
+    for place in [by_hand, scheduled] {
+        let note = format!("also archived to {archive}");
+        says(&start_another().await?, &format!("restore --all {place}"), 0, &[&note])?;
+    }
+    Ok(())
+}
+
 /// That is also the state of a healthy cluster, for one interval after each run of its schedule.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_has_what_came_after_the_archive() -> Result<()> {

@@ -45,6 +45,32 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     run(&new, &format!("restore --all {place}")).map(drop)
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovered_database_keeps_its_tokens_without_an_archive_too() -> Result<()> {
+    let mut cluster = Cluster::start(2).await?;
+    let place = cluster.scratch("place");
+    create(&cluster, "shop", [1]).await?;
+    run(&cluster, "user add app --role shop=write")?;
+    run(&cluster, &format!("backup shop {place}"))?;
+    insert(&cluster, "shop", [2]).await?;
+    let before = id_of(&cluster)?;
+    cluster.kill_all()?;
+    printed(
+        &cluster_tests::commands::quire()?
+            .args(["cluster", "recover", "--yes"])
+            .arg(cluster.dir(1))
+            .output()?,
+    )?;
+    cluster.restart(1)?;
+
+    let is_noted =
+        async || Ok(run(&cluster, "cluster name --json").ok().filter(|it| it.contains(&before)));
+    wait_for("the record of the recovery", is_noted).await?;
+    run(&cluster, &format!("restore shop {place} --replace"))?;
+    assert_eq!(rows(&cluster, "shop").await?, [1]);
+    Ok(())
+}
+
 /// The export is later than the backups, or earlier than the name's new customer.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
@@ -152,6 +178,7 @@ async fn encrypted_backups_reach_no_plain_archive() -> Result<()> {
     run(&old, &format!("archive on shop {place}"))?;
     for words in [one.clone(), format!("{one} --as-of latest")] {
         let new = start_another().await?;
+        create(&new, "sessions", [1]).await?;
         says(&new, &words, 0, &[&format!("set encryption for {key}\n")])?;
         run(&new, &format!("backup shop {}", new.scratch("again")))?;
         ensure!(is_encrypted(&new.scratch("again"))?);

@@ -378,8 +378,10 @@ async fn compare(client: &Client, row: &Row, told: &Told) -> Result<Option<Strin
     // ROLLBACK after a failed COMMIT. A script stops at its first error. And after the four ways
     // listed here, the node may refuse that statement.
     let needs_rollback = row.commits && !end && ["dbapi", "session"].contains(&row.client);
+    // dqlite's Python client cuts a long message before that advice.
+    let is_held = told[4].contains("ROLLBACK") || told[4].contains("[truncated");
     let goes_on = last
-        || needs_rollback && told[4].contains("ROLLBACK")
+        || needs_rollback && is_held
         || ["script", "piped"].contains(&row.client)
         || ["rewind", "moved", "full", "repaired"].contains(&row.way);
     let is_right = there == expected && first && has_ended && goes_on;

@@ -22,6 +22,7 @@ use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
 use crate::backup::identity::Identity;
+use crate::backup::statuses::Archives;
 use crate::data::database::{explain, look_up};
 use crate::data::sets::{self, Round};
 use crate::piped::{self, Spool};
@@ -300,7 +301,16 @@ impl Copier<'_> {
         };
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
         let databases = copied.into_iter().map(listed).collect();
-        Inventory::new(cluster.clone(), set, now, log_index, databases).write(&self.place).await
+        let mut list = Inventory::new(cluster.clone(), set, now, log_index, databases);
+        // Only an admin of the cluster may ask this, and only with a leader.
+        if self.args.at.is_none()
+            && let Ok(answer) = look_up(&self.client, None, "/archives").await
+        {
+            let archived = serde_json::from_value::<Archives>(answer)?.archives.into_iter();
+            list.archived_to
+                .extend(archived.filter(|it| set.contains(&it.database)).map(|it| it.destination));
+        }
+        list.write(&self.place).await
     }
 
     /// Returns the database's id if the newest of `earlier` can stand for a new backup.

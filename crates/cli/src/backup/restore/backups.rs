@@ -20,6 +20,7 @@ use super::Request;
 use super::doubts::{Doubt, Kind};
 use super::source::{Files, Saved, Source, Unsaved};
 use crate::backup::backups::{LAYOUT, names_file};
+use crate::backup::history::settings::is_among;
 use crate::backup::identity::Identity;
 use crate::backup::room::AT_ONCE;
 use choice::Asked;
@@ -165,6 +166,17 @@ pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Sour
                 && !list.inventory.is_later_than(it)
         })
     });
+    source.listed_by_others = lists.of_others(&source.cluster);
+    let last_list = lists.of(&source.cluster).next_back();
+    for destination in last_list.iter().flat_map(|it| &it.inventory.archived_to) {
+        if !is_among(destination, &[place.to_string()]).await {
+            let text = format!(
+                "that cluster also archived to {destination}, which may have later commits: \
+                 restore from there with --as-of latest"
+            );
+            source.doubts.push(Doubt::new(Kind::Remark, text));
+        }
+    }
     // A predecessor's backup must not stand for a database whose own backups are lost.
     let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.doubt.about.clone()));
     source.saved.retain(|it| !failed.contains(it.name.as_str()));

@@ -50,6 +50,7 @@ pub(super) fn make<'a>(
     for (name, id) in &source.kept {
         plan.doubts.extend(planner.judge_kept(name, Some(*id)));
     }
+    plan.doubts.extend(planner.find_left_behind());
     plan.doubts.extend(planner.find_unlisted());
     plan.doubts.extend(planner.check_cluster());
     plan.doubts.extend(planner.check_room(&plan.steps));
@@ -192,10 +193,9 @@ impl<'a> Planner<'a, '_> {
 
         let is_own = self.running.identity.continues(&self.source.cluster);
         let lacks_keys = !is_own && !self.running.has_keys && !args.allow_plain;
-        // A cluster that is in use may save other databases, which must not need these keys.
-        let is_new = self.running.copied_in_plain.is_empty()
-            && self.running.databases.values().all(Present::awaits_data);
-        if (self.request.is_all() || is_new) && self.source.settings.is_none() && lacks_keys {
+        // The copies that a cluster makes of other databases must not come to need these keys.
+        let takes_keys = self.request.is_all() || !self.running.makes_copies;
+        if takes_keys && self.source.settings.is_none() && lacks_keys {
             plan.keys = &self.source.keys;
         }
 

@@ -57,9 +57,10 @@ pub(super) struct Running {
     pub archived: BTreeSet<String>,
     /// The names whose archives are at the restore's place, and work.
     pub archived_here: BTreeSet<String>,
-    /// These two are asked only before encrypted data. The second has the wanted names that an
-    /// archive or a schedule would save without encryption.
+    /// These three are asked only before encrypted data. Without keys: whether it has any archive or
+    /// schedule, and the wanted names that one of those would save.
     pub has_keys: bool,
+    pub makes_copies: bool,
     pub copied_in_plain: BTreeSet<String>,
 }
 
@@ -268,6 +269,7 @@ impl Running {
         let scheduled = schedules.iter().filter_map(|it| it.schedule.database.as_str());
         let archived = archives.archives.iter().map(|it| it.database.as_str());
         let patterns = BTreeSet::from_iter(scheduled.chain(archived));
+        self.makes_copies = !patterns.is_empty();
 
         for name in source.saved.iter().map(|it| it.name.as_str()) {
             let has_pattern = DatabaseSet::patterns_of(name).any(|it| patterns.contains(&*it));

@@ -28,6 +28,8 @@ pub(super) struct Source {
     pub doubts: Vec<Doubt>,
     /// Only for a whole cluster.
     pub settings: Option<Settings>,
+    /// What the lists of backups have of other clusters: the cluster, and the database's name.
+    pub listed_by_others: BTreeSet<(String, String)>,
     /// Without settings: the public keys that the saved cluster is known to have used last.
     pub keys: Vec<String>,
     /// What the running cluster notes, if it takes the place of the chosen one.

@@ -64,7 +64,7 @@ impl Erasures {
         }
         member.check_level(Freshness::default()).await?;
         let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
-        clusters.extend(naming::clusters(member).await?.into_iter().map(|(cluster, _)| cluster));
+        clusters.extend(naming::recovered_from(member).await?);
         let is_own = |cluster: &str| clusters.iter().any(|it| it == cluster);
         let imports = origins::from_id(member, 0).await?;
 

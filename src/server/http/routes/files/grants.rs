@@ -16,7 +16,7 @@ pub(super) async fn are_for(
     backup: &Header,
 ) -> Result<bool, Failure> {
     let mut clusters = Vec::from_iter(cluster_name(member.network().cluster()));
-    clusters.extend(naming::clusters(member).await?.into_iter().map(|(cluster, _)| cluster));
+    clusters.extend(naming::recovered_from(member).await?);
     let state = SavedState::of_backup(backup);
     let own_id = state.id_in(|cluster| clusters.iter().any(|it| it == cluster));
 

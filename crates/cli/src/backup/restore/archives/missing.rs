@@ -87,7 +87,7 @@ impl Several<'_> {
     /// A tenant that only the lost cluster's files have must not pass for one that was given up.
     fn find_left_behind(&self) -> Vec<Doubt> {
         let mut left = self.survey.left_behind(&self.plan.cluster);
-        left.retain(|(name, _)| self.wants(name));
+        left.retain(|(name, _)| self.request.covers(name));
         let doubt = |(name, predecessor)| {
             let text = format!(
                 "the archived cluster was restored without it. Restore it there with \

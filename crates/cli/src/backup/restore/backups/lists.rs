@@ -62,6 +62,16 @@ impl Lists {
         self.all.iter().filter(move |it| it.inventory.cluster == cluster)
     }
 
+    /// Returns each saved database of the other clusters than `own`, after its cluster.
+    pub fn of_others(&self, own: &str) -> BTreeSet<(String, String)> {
+        let mut found = BTreeSet::new();
+        for Inventory { cluster, databases, .. } in self.all.iter().map(|it| &it.inventory) {
+            let saved = databases.iter().filter(|it| cluster != own && it.version > 0);
+            found.extend(saved.map(|it| (cluster.clone(), it.name.clone())));
+        }
+        found
+    }
+
     /// Returns the last list of `cluster` that covers the name.
     pub fn covering(&self, cluster: &str, name: &str) -> Option<&List> {
         self.of(cluster).rfind(|it| it.inventory.covers(name))

@@ -58,6 +58,26 @@ impl<'a> Planner<'a, '_> {
         !is_original && !present.is_imported && id.is_some()
     }
 
+    /// Finds what an earlier `--only-missing` has left, once this cluster has its own backups there.
+    pub(super) fn find_left_behind(&self) -> Vec<Doubt> {
+        let predecessors = self.running.identity.restored_from.iter().flatten();
+        let partial = Vec::from_iter(predecessors.filter(|it| it.is_partial).map(|it| &it.cluster));
+        let is_left = |(cluster, name): &&(String, String)| {
+            self.request.args.only_missing
+                && self.request.covers(name)
+                && partial.contains(&cluster)
+                && self.present(name).is_some_and(|it| !it.is_imported)
+        };
+        let doubt = |(cluster, name): &(String, String)| {
+            let text = format!(
+                "this cluster was restored without it. Restore it alone, with --from-cluster \
+                 {cluster} --replace, or give it up with --allow-unarchived"
+            );
+            Doubt::about(name, Kind::Unarchived, text)
+        };
+        self.source.listed_by_others.iter().filter(is_left).map(doubt).collect()
+    }
+
     /// Judges a database that `--only-missing` leaves in the place of the saved database `id`.
     pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Doubt> {
         let present = self.present(name).filter(|it| self.is_stray(id, it))?;
