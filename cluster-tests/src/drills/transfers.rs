@@ -89,10 +89,11 @@ fn generate(path: &Path, bytes: u64) -> Result<u128> {
     Ok(digest)
 }
 
-/// Returns the names of all members' database files, except those of the shop.
+/// Returns the names of all members' database files, except those of the shop and of the node itself.
 fn import_files(cluster: &Cluster) -> Result<Vec<String>> {
     let all = cluster.all().map(|id| cluster.database_files(id)).collect::<Result<Vec<_>>>()?;
-    Ok(all.concat().into_iter().filter(|name| !name.starts_with("shop.")).collect())
+    let is_import = |name: &String| !name.starts_with("shop.") && !name.starts_with("_quire.");
+    Ok(all.concat().into_iter().filter(is_import).collect())
 }
 
 /// A running `quire import`, with the most anonymous memory that was seen while it ran.
