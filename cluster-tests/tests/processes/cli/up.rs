@@ -166,11 +166,12 @@ async fn a_first_node_without_its_data_founds_no_second_cluster() -> Result<()> 
     std::fs::remove_dir_all(dir.join("quire-data/1"))?;
     let _next = Up::start(dir, &[])?;
     let first = format!("127.0.0.1:{port}");
-    wait_for("node 1 to be refused", async || {
-        assert_ne!(leader_known_to(&first).await.as_ref(), Some(&first));
-        let log = std::fs::read_to_string(dir.join("quire-data/1/node.log")).unwrap_or_default();
-        let lost = "node 1 has voted in this cluster, but its data directory is empty";
-        Ok(log.contains(lost).then_some(()))
+    wait_for("node 1 to lose its vote", async || {
+        let leader = leader_known_to(&first).await;
+        let log = |id| std::fs::read_to_string(dir.join(format!("quire-data/{id}/node.log")));
+        let has_lost_vote = (log(2)? + &log(3)?).contains("its vote was removed");
+        assert!(has_lost_vote || leader.as_ref() != Some(&first));
+        Ok(has_lost_vote.then_some(()))
     })
     .await
 }
