@@ -27,17 +27,20 @@ class SlowNames(NodeTest):
     def test_the_names_of_a_url_are_looked_up_together(self):
         asked = []
         has_both = threading.Event()
+        waited_in_vain = []
 
         def answer_both():
             asked.append(None)
-            if len(asked) == 2:
+            if len(asked) >= 2:
                 has_both.set()
-            has_both.wait(WAIT_SECONDS_MAX)
+            waited_in_vain.append(not has_both.wait(WAIT_SECONDS_MAX))
             return "127.0.0.1"
 
         self.serve_names(answer_both)
         shop = self.connect(f"quire://a.test:{self.port},b.test:{self.port}/{self.database}")
-        self.assertEqual(shop._session._link.address, f"a.test:{self.port}")
+        self.assertEqual(set(waited_in_vain), {False})
+        # Both names lead to the leader, and the quicker answer wins.
+        self.assertIn(shop._session._link.address, [f"a.test:{self.port}", f"b.test:{self.port}"])
 
     def test_the_last_address_serves_until_the_name_server_has_another(self):
         answers = queue.Queue()
