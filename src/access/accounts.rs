@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hex::FromHex as _;
 use serde::{Deserialize, Serialize};
 
 use crate::member::Failure;
@@ -121,8 +122,7 @@ impl Account {
         statements.push(statement("REPLACE INTO users VALUES(?, ?)", row));
         statements.extend(set_roles(name, roles)?);
         for HashedToken { id, hash, database, role, expires } in tokens {
-            let hash: Option<Hash> = from_hexadecimal::<4>(id).and(from_hexadecimal(hash));
-            let Some(hash) = hash else {
+            let Ok(hash) = <[u8; 4]>::from_hex(id).and(Hash::from_hex(hash)) else {
                 return refuse("a token's id has 8 hexadecimal digits, and its hash has 64");
             };
             check_scope(database.as_deref(), role.as_deref())?;
@@ -134,12 +134,6 @@ impl Account {
     }
 }
 
-fn from_hexadecimal<const N: usize>(text: &str) -> Option<[u8; N]> {
-    let digits = text.chars().map(|digit| u8::try_from(digit.to_digit(16)?).ok());
-    let digits = digits.collect::<Option<Vec<u8>>>().filter(|digits| digits.len() == 2 * N)?;
-    Some(std::array::from_fn(|at| digits[2 * at] << 4 | digits[2 * at + 1]))
-}
-
 impl Access {
     pub(crate) async fn export_accounts(&self) -> Result<Accounts, Failure> {
         self.member.confirm_by_quorum().await?;
@@ -149,7 +143,7 @@ impl Access {
         for (id, token) in &rules.tables().tokens {
             tokens.entry(&token.user).or_default().push(HashedToken {
                 id: id.clone(),
-                hash: quire_base::codec::hexadecimal(&token.hash),
+                hash: hex::encode(&token.hash),
                 database: token.database.clone(),
                 role: token.role.map(|role| role.name().to_owned()),
                 expires: token.expires,

@@ -161,12 +161,7 @@ impl Access {
         let (passwords, began) = (&self.passwords, Instant::now());
         let verify = move || {
             let Ok(stored) = PasswordHash::new(&stored) else { return false };
-            let fits =
-                |text: &str| Argon2::default().verify_password(text.as_bytes(), &stored).is_ok();
-            // A client may send a password's file as it is. The stored password may have the
-            // file's marks too.
-            let bare = password.trim_matches(|c| quire_text::is_invisible(c) || c == '\r');
-            fits(&password) || bare != password && fits(bare)
+            Argon2::default().verify_password(password.as_bytes(), &stored).is_ok()
         };
         let is_good = passwords.slowly(self.member.env().executor, verify).await?;
         if is_good {

@@ -39,7 +39,8 @@ pub(crate) struct ServeArgs {
 }
 
 pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
-    let in_container = std::env::var(variables::IN_CONTAINER).is_ok_and(|value| value == "true");
+    let in_container = std::env::var(variables::IN_CONTAINER)
+        .is_ok_and(|value| variables::parse_bool(&value) == Some(true));
     let config = Config { accept_loss: args.accept_loss, in_container, ..args.node.load(log)? };
     logging::start(&config.log)?;
     // A parent process, such as `quire up`, has directories of its own for its nodes.
@@ -50,9 +51,6 @@ pub(crate) fn run(args: &ServeArgs, log: &LogArgs) -> Result<(), CommandError> {
         if has_default {
             image::link_control_socket(&config, volume);
         }
-    }
-    for warning in config.warnings() {
-        tracing::warn!("{warning}");
     }
     // This runtime mostly waits for signals, so one thread is enough. The node has its own threads.
     let runtime = Builder::new_current_thread().enable_all().build();

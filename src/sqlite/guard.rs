@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rusqlite::ffi::SQLITE_ATTACH;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
 use super::pragma;
@@ -50,10 +51,18 @@ const DENIED_FUNCTIONS: &[&str] = &["load_extension", "fts3_tokenizer"];
 
 fn judge(action: &AuthAction<'_>, shared: bool) -> Verdict {
     match action {
+        // SQLite passes no name unless it is a literal.
+        AuthAction::Unknown { code: SQLITE_ATTACH, .. } => Verdict::Deny(
+            "ATTACH of a parameter or an expression: write ':memory:' or '', because no file can \
+             be attached"
+                .to_owned(),
+        ),
         AuthAction::Unknown { code, .. } => Verdict::Deny(format!("action {code}")),
         AuthAction::Attach { filename: "" | ":memory:" } => Verdict::Own { keeps: true },
         // The reason is logged, and a file's name may hold a key. VACUUM INTO attaches its target.
-        AuthAction::Attach { .. } => Verdict::Deny("ATTACH or VACUUM INTO a file".to_owned()),
+        AuthAction::Attach { .. } => Verdict::Deny(
+            "ATTACH or VACUUM INTO a file: for a copy of the database, run `quire dump`".to_owned(),
+        ),
         AuthAction::Detach { .. } => Verdict::Own { keeps: true },
         AuthAction::Transaction { .. } | AuthAction::Savepoint { .. } => {
             Verdict::Own { keeps: false }

@@ -284,10 +284,6 @@ mod tests {
 
     use super::*;
 
-    fn hex(bytes: &[u8]) -> String {
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-    }
-
     struct Anything;
 
     impl RowSink for Anything {
@@ -332,7 +328,7 @@ mod tests {
             "05",
             "00",
         );
-        assert_eq!(hex(&recorded()), rows);
+        assert_eq!(hex::encode(recorded()), rows);
         let ran = Ran { last_insert_rowid: -1, changes: 2, total_changes: 3, ..Ran::default() };
         let statement = Stored::statement(0x0102_0304_0506_0708, &ran, recorded());
         let head = "01010807060504030201ffffffffffffffff02000000000000000300000000000000";
@@ -345,7 +341,7 @@ mod tests {
             (transaction, "010309000000000000000100000000000000".to_owned() + "020000006f6b"),
         ] {
             let bytes = stored.encode().unwrap();
-            assert_eq!(hex(&bytes), golden);
+            assert_eq!(hex::encode(&bytes), golden);
             assert_eq!(Stored::decode(&bytes).unwrap(), stored);
         }
         assert_eq!(replay(&recorded(), &mut Anything).unwrap(), (2, 3));

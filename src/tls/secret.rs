@@ -9,7 +9,6 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quire_base::codec::hexadecimal;
 use quire_text::{is_invisible, tidy};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
@@ -65,12 +64,12 @@ pub struct Issued {
 pub(crate) fn random_text(bytes: usize) -> String {
     let mut random = vec![0; bytes];
     rand::Rng::fill_bytes(&mut rand::rng(), &mut random);
-    hexadecimal(&random)
+    hex::encode(&random)
 }
 
 /// Returns the first half of a certificate's SHA-256, as hexadecimal digits.
 pub(super) fn fingerprint(certificate: &[u8]) -> String {
-    hexadecimal(&digest::digest(&digest::SHA256, certificate).as_ref()[..16])
+    hex::encode(&digest::digest(&digest::SHA256, certificate).as_ref()[..16])
 }
 
 impl Secret {
@@ -87,8 +86,8 @@ impl Secret {
     /// Reads a secret's file. A line keeps its marks if `kept` has the fingerprint of their CA.
     pub(crate) fn read(bytes: &[u8], kept: &[String]) -> Result<Secret, String> {
         let marked = str::from_utf8(bytes).ok().and_then(|text| split(text).ok());
-        let text = quire_text::decode(bytes).map_err(|error| error.to_string());
-        let clean = text.and_then(|text| split(&tidy(&text).replace(is_invisible, "")));
+        let text = quire_text::decode(bytes).map_err(|error| error.to_string())?;
+        let clean = split(&tidy(&text).replace(is_invisible, ""));
         // A cluster may run with a line that is valid only with its marks.
         let clean = clean.or_else(|why| marked.clone().ok_or(why))?;
         let mut marked = marked.into_iter().flatten().map(|(_, text)| text);

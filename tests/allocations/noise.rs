@@ -15,12 +15,8 @@ use crate::{ALLOCATOR, alone};
 fn messages() -> Vec<Vec<u8>> {
     let lines = include_str!("../../crates/client/src/wire/testdata/messages.txt").lines();
     let lines = lines.filter(|line| !line.starts_with('#'));
-    let hex = lines.filter_map(|line| line.split_once(": ")).map(|(_, hex)| hex.replace(' ', ""));
-    hex.map(|hex| {
-        let digits = hex.as_bytes().chunks(2).map(|pair| str::from_utf8(pair).unwrap());
-        digits.map(|pair| u8::from_str_radix(pair, 16).unwrap()).collect()
-    })
-    .collect()
+    let messages = lines.filter_map(|line| line.split_once(": "));
+    messages.map(|(_, digits)| hex::decode(digits.replace(' ', "")).unwrap()).collect()
 }
 
 /// Returns golden messages with up to five altered bytes.

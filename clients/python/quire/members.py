@@ -10,15 +10,18 @@ Invariant: each attempt of a request has the same bytes, and so the same `Idempo
 import collections
 import contextlib
 import functools
+import http.client
+import io
 import json
 import math
 import os
 import random
+import socket
 import sqlite3
 import ssl
 import time
-from collections.abc import Callable
-from typing import Any, NamedTuple, TypeVar
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple, TypeVar, cast
 
 from .credentials import Credentials
 from .errors import REFUSALS, NoLeader, OutcomeUnknown, Refused, Rewound
@@ -38,7 +41,6 @@ _STREAM_SILENCE_SECONDS_MAX = 40.0
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.01, 0.2
 _IDLE_CHANNELS_MAX = 64
 _RECEIVE_BYTES = 64 << 10
-_HEAD_BYTES_MAX = 64 << 10
 ANSWER_BYTES_MAX = 64 << 20
 # Each error of a node has this header. A proxy's error lacks it.
 _CODE_HEADER = "quire-error"
@@ -51,22 +53,47 @@ class _DeadlinePassed(Exception):
     pass
 
 
+class _Input(io.RawIOBase):
+    """What `http.client` takes for a socket. A socket's own file is useless after a timeout."""
+
+    def __init__(self, receive_into: Callable[[Any], int]):
+        self._receive_into = receive_into
+
+    def makefile(self, _mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self, _RECEIVE_BYTES)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        return self._receive_into(buffer)
+
+
+@contextlib.contextmanager
+def _reading_http() -> Iterator[None]:
+    try:
+        yield
+    except (http.client.HTTPException, ValueError) as error:
+        raise ConnectionError(f"the member sent no complete answer in HTTP: {error!r}") from error
+
+
 class Channel:
     """Connection to one member. After an `OSError`, the caller must close it."""
+
+    # The answer to the last request.
+    _answer: http.client.HTTPResponse
 
     def __init__(self, address: str, credentials: Credentials, seconds: float):
         self.address = address
         # Runs after each silence, and raises `OSError` to end the wait. `None` ends it at once.
         self.on_silence: Callable[[], None] | None = None
-        self.headers: dict[str, str] = {}
+        self.headers = http.client.HTTPMessage()
         self._socket = dial(address, credentials.ssl_context, seconds)
         self._silence_seconds = seconds
         self.heard_at = time.monotonic()
         self._check_at = self.heard_at + seconds
         self._process = os.getpid()
-        self._received = bytearray()
-        # Unread bytes of a body that has no chunks. `None` if the connection's end ends it.
-        self._bytes_left: int | None = None
+        self._deadline = math.inf
 
     def close(self) -> None:
         self._socket.close()
@@ -78,7 +105,7 @@ class Channel:
 
     def is_reusable(self) -> bool:
         """Returns false if the member has closed the idle connection, or after a fork."""
-        if self._process != os.getpid() or self.headers.get("connection") == "close":
+        if self._process != os.getpid() or self._answer.will_close:
             return False
         self._socket.settimeout(0)
         try:
@@ -96,14 +123,12 @@ class Channel:
         rest = memoryview(f"{head}{headers}\r\n".encode() + body)
         while rest:
             rest = rest[self._wait_for(self._socket.send, rest) :]
-        first, *lines = self._read_until(b"\r\n\r\n").decode("latin-1").lower().split("\r\n")
-        if not first.startswith("http/1."):
-            raise ConnectionError("the answer is not HTTP")
-        fields = (line.partition(":") for line in lines)
-        self.headers = {name: value.strip() for name, _, value in fields}
-        length = self.headers.get("content-length")
-        self._bytes_left = None if length is None else _parse_size(length, 10)
-        return _parse_size(first[9:12], 10)
+        source = _Input(functools.partial(self._wait_for, self._socket.recv_into))
+        self._answer = http.client.HTTPResponse(cast(socket.socket, source))
+        with _reading_http():
+            self._answer.begin()
+        self.headers = self._answer.headers
+        return self._answer.status
 
     def read_body(self) -> bytes:
         body = bytearray()
@@ -111,54 +136,35 @@ class Channel:
             body += part
             if len(body) > ANSWER_BYTES_MAX:
                 raise ConnectionError("the answer is too large")
+        if self._answer.length:
+            raise ConnectionError("the member closed the connection")
         return bytes(body)
 
     def read_part(self) -> bytes:
         """Returns the next bytes of the body, or none at its end."""
-        if self.headers.get("transfer-encoding") == "chunked":
-            size = self._read_until(b"\r\n").partition(b";")[0]
-            return self._read(_parse_size(size, 16) + 2)[:-2]
-        if self._bytes_left is not None:
-            size_left, self._bytes_left = self._bytes_left, 0
-            return self._read(size_left)
-        self.headers["connection"] = "close"
-        if not self._received:
-            self._receive()
-        return self._read(len(self._received))
+        with _reading_http():
+            return self._answer.read1(_RECEIVE_BYTES)
 
     def wait_for_part(self, deadline: float) -> bool:
         """Waits until a stream has more bytes, or has ended. Returns false at the deadline."""
-        with contextlib.suppress(_DeadlinePassed):
-            if not self._received:
-                self._receive(deadline)
+        if self._answer.isclosed():
             return True
-        return False
+        # `http.client` leaves the line end after a chunk for its next read. That is no new part.
+        if self._answer.chunk_left == 0:
+            self._answer.fp.readline(2)
+            self._answer.chunk_left = None
+        self._deadline = deadline
+        try:
+            self._answer.fp.peek()
+        except _DeadlinePassed:
+            return False
+        finally:
+            self._deadline = math.inf
+        return True
 
-    def _read_until(self, end: bytes) -> bytes:
-        while (length := self._received.find(end)) < 0:
-            if len(self._received) > _HEAD_BYTES_MAX or not self._receive():
-                raise ConnectionError("the member sent no complete answer")
-        return self._read(length + len(end))[:length]
-
-    def _read(self, length: int) -> bytes:
-        while len(self._received) < length:
-            if not self._receive():
-                raise ConnectionError("the member closed the connection")
-        data = bytes(self._received[:length])
-        del self._received[:length]
-        return data
-
-    def _receive(self, deadline: float = math.inf) -> bool:
-        """Returns false at the connection's end."""
-        part = self._wait_for(self._socket.recv, _RECEIVE_BYTES, deadline)
-        self._received += part
-        return bool(part)
-
-    def _wait_for(
-        self, operation: Callable[[Any], T], argument: object, deadline: float = math.inf
-    ) -> T:
+    def _wait_for(self, operation: Callable[[Any], T], argument: object) -> T:
         while True:
-            seconds = min(self._check_at, deadline) - time.monotonic()
+            seconds = min(self._check_at, self._deadline) - time.monotonic()
             self._socket.settimeout(max(seconds, 0.001))
             try:
                 # After a timeout, TLS demands that `send` gets the same bytes again.
@@ -170,7 +176,7 @@ class Channel:
                 if time.monotonic() >= self._check_at:
                     self.on_silence()
                     self._check_at = time.monotonic() + self._silence_seconds
-                if time.monotonic() >= deadline:
+                if time.monotonic() >= self._deadline:
                     raise _DeadlinePassed from None
                 continue
             self._note_progress()
@@ -179,13 +185,6 @@ class Channel:
     def _note_progress(self) -> None:
         self.heard_at = time.monotonic()
         self._check_at = self.heard_at + self._silence_seconds
-
-
-def _parse_size(text: str | bytes, base: int) -> int:
-    with contextlib.suppress(ValueError):
-        if 0 <= (size := int(text, base)) <= ANSWER_BYTES_MAX:
-            return size
-    raise ConnectionError("the answer has an impossible number")
 
 
 def _make_refusal(status: int, body: bytes) -> Refused:

@@ -102,8 +102,7 @@ fn fingerprint(keys: &[String]) -> String {
     }
     let keys: BTreeSet<String> = keys.iter().map(|key| key.trim().to_lowercase()).collect();
     let hash = digest(&SHA256, Vec::from_iter(keys).join(" ").as_bytes());
-    let bytes = hash.as_ref().iter().take(FINGERPRINT_BYTES);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&hash.as_ref()[..FINGERPRINT_BYTES])
 }
 
 /// Private keys.

@@ -15,7 +15,7 @@ pub const UNNAMED: &str = "none";
 /// Returns 16 hexadecimal digits that stand for `bytes`, and do not reveal them.
 fn fingerprint(bytes: &[u8]) -> String {
     let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(&digest.as_ref()[..8])
 }
 
 /// Returns the name of the cluster `id` in backups. `None` for 0, which a member has until it joins.

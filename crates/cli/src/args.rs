@@ -37,7 +37,13 @@ pub struct LogArgs {
     #[arg(long, global = true, value_name = "LEVEL", help_heading = "Logging")]
     pub log_level: Option<String>,
     /// Log format
-    #[arg(long, global = true, value_name = "FORMAT", help_heading = "Logging")]
+    #[arg(
+        long,
+        global = true,
+        value_name = "FORMAT",
+        ignore_case = true,
+        help_heading = "Logging"
+    )]
     pub log_format: Option<Format>,
 }
 
@@ -134,10 +140,10 @@ pub struct NodeArgs {
     #[arg(long, value_name = "N")]
     pub schema_baseline: Option<u32>,
     /// Action if the schema gate fails at the start; `wait` keeps the node voting [default: exit]
-    #[arg(long, value_name = "POLICY")]
+    #[arg(long, value_name = "POLICY", ignore_case = true)]
     pub when_gate_fails: Option<Policy>,
     /// Action if another member has a later schema [default: exit]
-    #[arg(long, value_name = "POLICY")]
+    #[arg(long, value_name = "POLICY", ignore_case = true)]
     pub when_behind: Option<Policy>,
     /// Allow plain text on the network
     #[arg(long)]
@@ -304,38 +310,32 @@ fn this_machines_node() -> String {
     address.unwrap_or_else(|| DEFAULT_SERVER.to_owned())
 }
 
-/// Warns if a duration has the unit `M`.
-pub(crate) fn warn_of_months(text: &str) {
-    if let Some(doubt) = duration::doubt_about_months(text) {
-        note(format_args!("warning: {doubt}"));
-    }
-}
-
 /// Reads a duration that must have a unit, such as `12h`.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    warn_of_months(text);
-    duration::parse(text).ok_or_else(|| "write a time with its unit, such as 12h or 90d".to_owned())
+    duration::parse(text, "write a time with its unit, such as 12h or 90d")
 }
 
 /// Like [`parse_duration`], but a bare number means seconds.
-fn parse_seconds_or_duration(text: &str) -> Option<Duration> {
-    text.parse().map(Duration::from_secs).or_else(|_| parse_duration(text)).ok()
+fn parse_seconds_or_duration(text: &str, advice: &str) -> Result<Duration, String> {
+    text.parse().map(Duration::from_secs).or_else(|_| duration::parse(text, advice))
 }
 
 /// Reads a time limit such as `30s` or `2m`. A bare number means seconds.
 pub fn parse_timeout(text: &str) -> Result<Duration, String> {
-    let limit = parse_seconds_or_duration(text);
-    let limit = limit.filter(|limit| !limit.is_zero() && *limit <= TIMEOUT_MAX);
-    limit.ok_or_else(|| "write a time above 0 and up to a year, such as 30s or 2m".to_owned())
+    let advice = "write a time above 0 and up to a year, such as 30s or 2m";
+    let limit = parse_seconds_or_duration(text, advice)?;
+    if limit.is_zero() || limit > TIMEOUT_MAX {
+        return Err(advice.to_owned());
+    }
+    Ok(limit)
 }
 
 /// Reads the value of `--timeout`. Unlike [`parse_timeout`], it takes any length: 0 means one
 /// second, and more than a year means a year.
 pub fn parse_wait(text: &str) -> Result<Duration, String> {
-    match parse_seconds_or_duration(text) {
-        Some(Duration::ZERO) => Ok(Duration::from_secs(1)),
-        Some(limit) => Ok(limit.min(TIMEOUT_MAX)),
-        None => Err("write a time such as 30s or 2m".to_owned()),
+    match parse_seconds_or_duration(text, "write a time such as 30s or 2m")? {
+        Duration::ZERO => Ok(Duration::from_secs(1)),
+        limit => Ok(limit.min(TIMEOUT_MAX)),
     }
 }
 

@@ -210,6 +210,8 @@ fn read_from(text: &str) -> Option<ReadFrom> {
 fn duration(text: &str) -> Option<Duration> {
     let duration = match text.parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok()?,
+        // For humantime, M means months. Most people who write 5M mean minutes.
+        Err(_) if text.contains('M') => return None,
         Err(_) => humantime::parse_duration(text).ok()?,
     };
     // A deadline is the present time plus this, which must not overflow.
@@ -264,6 +266,7 @@ mod tests {
             ("quire://a/shop?token_file=no%20file", "token_file (no file): "),
             ("quire://a/shop?cert_file=a.pem", "cert_file and key_file belong together"),
             ("quire://a:1/shop?timeuot=5s", "`timeuot` is no setting; there are: read"),
+            ("quire://a:1/shop?timeout=5M", "`timeout=5M` has no valid value"),
             ("quire://a:1/shop?timeout=0", "`timeout=0` has no valid value: read"),
             ("quire://a:1/shop?read=strong", "`read=strong` has no valid value"),
         ] {

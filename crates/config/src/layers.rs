@@ -11,8 +11,8 @@ use serde::Deserialize;
 use strsim::levenshtein;
 use toml::{Table, Value};
 
-use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG, duration};
-use crate::variables::{DATA_DIR, IN_CONTAINER, VOLUME, key_of};
+use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG};
+use crate::variables::{DATA_DIR, IN_CONTAINER, VOLUME, key_of, parse_bool};
 
 /// Value for one configuration key. Callers make it from a flag, and it then overrides the
 /// environment and the file.
@@ -63,8 +63,9 @@ impl Config {
         let mut environment = Vec::from_iter(environment);
         let mut values = Vec::new();
         // The user has not set the image's variable, so it is only a default.
-        let is_set = |name, value| environment.iter().any(|it| (&*it.0, &*it.1) == (name, value));
-        if is_set(IN_CONTAINER, "true") && is_set(DATA_DIR, VOLUME) {
+        let value_of = |wanted| environment.iter().find(|(name, _)| name == wanted);
+        let in_container = value_of(IN_CONTAINER).and_then(|(_, value)| parse_bool(value));
+        if in_container == Some(true) && value_of(DATA_DIR).is_some_and(|(_, dir)| dir == VOLUME) {
             environment.retain(|(name, _)| name != DATA_DIR);
             values.push(Override::new(DATA_DIR, "data_dir", VOLUME));
         }
@@ -89,21 +90,6 @@ impl Config {
             .validate()
             .map_err(|ConfigError(e)| ConfigError(format!("{}: {e}", path.display())))?;
         Ok(config)
-    }
-
-    /// Returns a line for each value that is valid, but probably not meant.
-    #[doc(hidden)]
-    pub fn warnings(&self) -> Vec<String> {
-        let mut leaves = Vec::new();
-        flatten("", &Table::try_from(self).unwrap_or_default(), &mut leaves);
-
-        let in_months = |(key, value): &(String, Value)| {
-            let months = duration::whole_months(duration::parse(value.as_str()?)?)?;
-            let doubt = duration::doubt_about_months(&format!("{months}M"))?;
-            Some(format!("{key}: {doubt}"))
-        };
-        // Only sections have durations. A path beside them could look like one.
-        leaves.iter().filter(|(key, _)| key.contains('.')).filter_map(in_months).collect()
     }
 }
 
@@ -132,12 +118,10 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
         }
     }
 
+    let defaults = defaults();
     for Override { key, value, place } in values {
-        let known = known_value(&table, &key, &place)?;
-        // An id is a number or a text.
-        if key != "id" && std::mem::discriminant(&known) != std::mem::discriminant(&value) {
-            return Err(ConfigError(format!("{place}: it must be {}", kind(&known))));
-        }
+        let known = known_value(&defaults, &key, &place)?;
+        let value = convert_like(&known, value, &place)?;
         let is_of_members = key == "cluster" || key == "join";
         set(&mut table, &key, if is_of_members { tidy_addresses(value) } else { value });
         // Deserializes the table after each key, so that an error can name the key that caused it.
@@ -224,19 +208,27 @@ pub(crate) fn from_environment(
     Ok(values)
 }
 
+/// Gives `value` the type of `known`. Quotes do not matter: `"5"` is a number, and `1024` a size.
+fn convert_like(known: &Value, value: Value, place: &str) -> Result<Value, ConfigError> {
+    match value {
+        _ if value.same_type(known) => Ok(value),
+        Value::String(text) => parse_like(known, &text, place),
+        Value::Integer(number) => parse_like(known, &number.to_string(), place),
+        _ => Err(ConfigError(format!("{place}: it must be {}", kind(known)))),
+    }
+}
+
 /// Parses `text` as a value of the same type as `known`.
 fn parse_like(known: &Value, text: &str, place: &str) -> Result<Value, ConfigError> {
     let parsed = match known {
         Value::String(_) => Some(Value::String(text.to_owned())),
-        Value::Integer(_) => text.parse().map(Value::Integer).ok().or_else(|| {
-            // Only an id may be this large.
-            text.parse::<u64>().is_ok().then(|| Value::String(text.to_owned()))
-        }),
-        Value::Boolean(_) => match text {
-            "true" | "1" => Some(Value::Boolean(true)),
-            "false" | "0" => Some(Value::Boolean(false)),
-            _ => None,
-        },
+        Value::Integer(_) => {
+            let digits = text.trim();
+            // Only an id may be too large for TOML.
+            let large = digits.parse::<u64>().is_ok().then(|| Value::from(digits));
+            digits.parse().map(Value::Integer).ok().or(large)
+        }
+        Value::Boolean(_) => parse_bool(text).map(Value::Boolean),
         Value::Array(_) => {
             let items = text.split(',').map(str::trim).filter(|item| !item.is_empty());
             Some(Value::Array(items.map(|item| Value::String(item.to_owned())).collect()))
@@ -375,7 +367,7 @@ mod tests {
             Config::load(file, given, &[]).unwrap().data_dir.display().to_string()
         };
         assert_eq!(chosen(None, "true", "/data"), "/data");
-        assert_eq!(chosen(Some(&*path), "true", "/data"), "/db");
+        assert_eq!(chosen(Some(&*path), "True", "/data"), "/db");
         assert_eq!(chosen(Some(&*path), "true", "/data/quire"), "/data/quire");
         assert_eq!(chosen(Some(&*path), "false", "/data"), "/data");
     }
@@ -435,7 +427,7 @@ mod tests {
     fn values_of_the_wrong_kind() {
         assert_eq!(
             file_error("[limits]\nconnections = \"many\"\n"),
-            "node.toml: limits.connections: it must be a whole number"
+            "node.toml: limits.connections: \"many\" is not a whole number"
         );
         assert_eq!(
             file_error("[limits]\nconnections = -1\n"),
@@ -486,17 +478,6 @@ mod tests {
         let listed = env(&[("QUIRE_CLUSTER", "\u{feff}127.0.0.1:8\r\n127.0.0.1:9 \r")]);
         let config = Config::load(None, listed, &[]).unwrap();
         assert_eq!(config.cluster, ["127.0.0.1:8", "127.0.0.1:9"]);
-    }
-
-    /// A user writes "5M" for five minutes, and gets five months.
-    #[test]
-    fn a_duration_in_months_gets_a_warning() {
-        let warnings = |text: &str| Config::from_file(&file(text).1).unwrap().warnings();
-        assert_eq!(
-            warnings("[timeouts]\nstatement = \"5M\"\n"),
-            ["timeouts.statement: 5M is 152 days, because M means months: for minutes, write min"]
-        );
-        assert!(warnings("[timeouts]\nstatement = \"5 Min\"\nimport = \"90d\"\n").is_empty());
     }
 
     /// A user writes a path as in a shell. The node must not keep its data in a folder named

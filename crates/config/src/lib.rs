@@ -108,6 +108,7 @@ pub struct Config {
     #[serde(with = "text::path")]
     pub peer_trusted_ca_file: Option<PathBuf>,
     /// Whether a node with a certificate refuses peers without one. Default `demand`.
+    #[serde(deserialize_with = "text::word")]
     pub peer_tls: PeerTls,
     /// More host names under which clients reach the node. Default none.
     pub extra_names: Vec<String>,
@@ -188,9 +189,11 @@ pub struct Schema {
     /// These updates are recorded, but not run. Default 0.
     pub baseline: u32,
     /// Reaction when this node's schema is older than another node's. Default `exit`.
+    #[serde(deserialize_with = "text::word")]
     pub when_behind: WhenBehind,
     /// Reaction when the gate fails at this node's start for any reason, such as a failed update.
     /// `wait` includes `when_behind`. Default `exit`.
+    #[serde(deserialize_with = "text::word")]
     pub when_gate_fails: WhenBehind,
 }
 
@@ -321,6 +324,7 @@ pub struct Limits {
 #[serde(default, deny_unknown_fields)]
 pub struct Log {
     /// One line of text or one JSON object for each event. Default text.
+    #[serde(deserialize_with = "text::word")]
     pub format: LogFormat,
     /// Level, such as `debug`, or directives, such as `info,quire::raft=debug`. Default `info`.
     pub level: String,
@@ -613,6 +617,10 @@ impl Config {
         ] {
             if let Some(part) = path.and_then(|path| unexpanded_part(path)) {
                 return wrong(format!("{key}: only a shell expands {part}: write the whole path"));
+            }
+            // A shell keeps the CR of each line when it reads variables from a file of Windows.
+            if path.is_some_and(|path| path.to_string_lossy().ends_with('\r') && !path.exists()) {
+                return wrong(format!("{key}: the path ends with a CR: save its source with LF"));
             }
         }
         Ok(())

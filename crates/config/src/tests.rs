@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use super::{Config, ConfigError, Override};
 
+mod variants;
+
 fn example(path: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config").join(path);
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{path:?}: {error}"))

@@ -5,12 +5,25 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use serde::de::IntoDeserializer as _;
+use serde::{Deserialize, Deserializer};
+
 /// Text for a missing value.
 const NONE: &str = "none";
 
+fn is_none(text: &str) -> bool {
+    text.trim().eq_ignore_ascii_case(NONE)
+}
+
+/// Reads the variant of an enum, in any letter case.
+pub(crate) fn word<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<T, D::Error> {
+    let word = String::deserialize(from)?.trim().to_lowercase();
+    T::deserialize(word.into_deserializer())
+}
+
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    crate::duration::parse(text)
-        .ok_or_else(|| format!("\"{text}\" is not a duration: write one such as 500ms or 5s"))
+    let advice = format!("\"{text}\" is not a duration: write one such as 500ms or 5s");
+    crate::duration::parse(text, &advice)
 }
 
 fn write_duration(value: Duration) -> String {
@@ -18,7 +31,8 @@ fn write_duration(value: Duration) -> String {
 }
 
 fn parse_size(text: &str) -> Result<u64, String> {
-    text.parse::<bytesize::ByteSize>()
+    text.trim()
+        .parse::<bytesize::ByteSize>()
         .map(|size| size.as_u64())
         .map_err(|_| format!("\"{text}\" is not a size: write one such as 64 MiB or 1048576"))
 }
@@ -58,20 +72,20 @@ as_text!(duration, Duration, parse_duration, |value| write_duration(*value));
 as_text!(
     optional_duration,
     Option<Duration>,
-    |text| if text == NONE { Ok(None) } else { parse_duration(text).map(Some) },
+    |text| if is_none(text) { Ok(None) } else { parse_duration(text).map(Some) },
     |value| value.map_or(NONE.to_owned(), write_duration)
 );
 as_text!(
     /// A duration; zero means none.
     duration_or_none, Duration,
-    |text| if text == NONE { Ok(Duration::ZERO) } else { parse_duration(text) },
+    |text| if is_none(text) { Ok(Duration::ZERO) } else { parse_duration(text) },
     |value| if value.is_zero() { NONE.to_owned() } else { write_duration(*value) }
 );
 as_text!(size, u64, parse_size, |value| write_size(*value));
 as_text!(
     optional_size,
     Option<u64>,
-    |text| if text == NONE { Ok(None) } else { parse_size(text).map(Some) },
+    |text| if is_none(text) { Ok(None) } else { parse_size(text).map(Some) },
     |value| value.map_or(NONE.to_owned(), write_size)
 );
 

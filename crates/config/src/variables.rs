@@ -48,6 +48,15 @@ pub(crate) fn key_of(name: &str) -> Option<String> {
     is_meant.then_some(key)
 }
 
+/// Reads the value of a switch, in any letter case.
+pub fn parse_bool(text: &str) -> Option<bool> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "true" | "yes" | "on" | "1" => Some(true),
+        "false" | "no" | "off" | "0" => Some(false),
+        _ => None,
+    }
+}
+
 /// True for a variable that has Quire's prefix, but no effect.
 pub fn is_ignored(name: &str) -> bool {
     name.starts_with(PREFIX) && !OF_COMMANDS.contains(&name) && key_of(name).is_none()

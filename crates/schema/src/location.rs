@@ -60,7 +60,7 @@ impl Location {
     /// See [`quire_text::read`].
     pub(crate) fn read(&self) -> io::Result<String> {
         match self.embedded {
-            Some(folder) => Ok(quire_text::decode(self.bytes_in(folder)?)?.into_owned()),
+            Some(folder) => quire_text::decode(self.bytes_in(folder)?),
             None => quire_text::read(&self.path),
         }
     }

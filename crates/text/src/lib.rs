@@ -1,18 +1,17 @@
 //! The one way to read text that a user supplies: CSV, SQL, TOML, YAML, JSON, secrets and tokens.
 //!
-//! Byte order marks at the start are dropped, and UTF-16 is decoded. Any other encoding than UTF-8
-//! must be named, because it cannot be detected.
+//! A text is UTF-8, unless a byte order mark or the caller names another encoding. `encoding_rs`
+//! reads and drops that mark. Its adapter `encoding_rs_io` would hide wrong bytes behind U+FFFD.
 //!
 //! *Invariant*: no byte is replaced by a guess. An error names the line and the cure, and the caller
 //! adds the name of the file.
 
-use std::borrow::Cow;
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, Read};
 use std::path::Path;
 
 pub use encoding_rs::Encoding;
-use encoding_rs::{Decoder, DecoderResult, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
 const CHUNK_BYTES: u64 = 64 << 10;
 
@@ -34,12 +33,14 @@ pub fn read_lines(path: &Path) -> io::Result<String> {
     }
 }
 
-/// Decodes a text that is in memory. Plain UTF-8 is not copied.
-pub fn decode(bytes: &[u8]) -> io::Result<Cow<'_, str>> {
-    match (detect(bytes)?, str::from_utf8(bytes)) {
-        (None, Ok(text)) => Ok(text.into()),
-        _ => io::read_to_string(Reader::new(bytes)).map(Cow::Owned),
-    }
+/// Decodes a text that is in memory.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    io::read_to_string(Reader::new(bytes))
+}
+
+/// Decodes certificates or keys. PEM allows any bytes between its sections, so none are refused.
+pub fn decode_pem(bytes: &[u8]) -> String {
+    tidy(&UTF_8.decode(bytes).0)
 }
 
 /// Makes each line end an LF. Removes blanks at the end of each line, and invisible characters at
@@ -77,18 +78,6 @@ impl Line {
     }
 }
 
-/// Returns the encoding that the first bytes show.
-fn detect(start: &[u8]) -> io::Result<Option<&'static Encoding>> {
-    Ok(match start {
-        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => {
-            return Err(invalid("it is UTF-32: save it as UTF-8".to_owned()));
-        }
-        [1..=255, 0, 1..=255, 0, ..] => Some(UTF_16LE),
-        [0, 1..=255, 0, 1..=255, ..] => Some(UTF_16BE),
-        _ => Encoding::for_bom(start).map(|(encoding, _)| encoding),
-    })
-}
-
 /// Ends the error for bytes that are no text. A caller that offers encodings adds its own advice.
 #[doc(hidden)]
 pub const ADVICE_UTF8: &str = "save the text as UTF-8";
@@ -100,9 +89,7 @@ fn invalid(message: String) -> io::Error {
 /// Decodes a stream to UTF-8.
 pub struct Reader<R> {
     input: R,
-    encoding: &'static Encoding,
-    /// Made when the first bytes are known.
-    decoder: Option<Decoder>,
+    decoder: Decoder,
     text: String,
     consumed: usize,
     line: Line,
@@ -116,35 +103,46 @@ impl<R: Read> Reader<R> {
 
     /// A byte order mark wins over `encoding`.
     pub fn with_encoding(input: R, encoding: Option<&'static Encoding>) -> Reader<R> {
-        let (encoding, text, line) = (encoding.unwrap_or(UTF_8), String::new(), Line::default());
-        Reader { input, encoding, decoder: None, text, consumed: 0, line, has_ended: false }
+        Reader {
+            input,
+            decoder: encoding.unwrap_or(UTF_8).new_decoder(),
+            text: String::new(),
+            consumed: 0,
+            line: Line::default(),
+            has_ended: false,
+        }
     }
 
     /// Returns the encoding. It is final after the first read.
     pub fn encoding(&self) -> &'static Encoding {
-        self.encoding
+        self.decoder.encoding()
     }
 
     fn decode_chunk(&mut self) -> io::Result<()> {
         let mut bytes = Vec::new();
         let read = (&mut self.input).take(CHUNK_BYTES).read_to_end(&mut bytes)?;
         self.has_ended = (read as u64) < CHUNK_BYTES;
-        let is_first = self.decoder.is_none();
-        if is_first {
-            self.encoding = detect(&bytes)?.unwrap_or(self.encoding);
-        }
-        let encoding = self.encoding;
-        let decoder =
-            self.decoder.get_or_insert_with(|| encoding.new_decoder_without_bom_handling());
+
+        let is_first = self.text.is_empty();
         self.text.clear();
-        self.text.reserve(decoder.max_utf8_buffer_length(read).unwrap_or_default());
-        let (result, _) =
-            decoder.decode_to_string_without_replacement(&bytes, &mut self.text, self.has_ended);
-        let marks = self.text.len() - self.text.trim_start_matches('\u{feff}').len();
-        self.consumed = if is_first { marks } else { 0 };
+        self.text.reserve(self.decoder.max_utf8_buffer_length(read).unwrap_or_default());
+        self.consumed = 0;
+        let (result, _) = self.decoder.decode_to_string_without_replacement(
+            &bytes,
+            &mut self.text,
+            self.has_ended,
+        );
         self.line.pass(self.text.as_bytes());
+
+        // ASCII in UTF-16 is valid UTF-8. SQLite would stop at its first NUL, without an error.
+        if is_first && self.text.chars().take(2).any(|c| c == '\0') {
+            return Err(invalid(format!(
+                "line 1 has a NUL, like UTF-32, or UTF-16 without a byte order mark: {ADVICE_UTF8}"
+            )));
+        }
         if result != DecoderResult::InputEmpty {
-            let (line, name) = (self.line.number(), encoding.name());
+            let line = self.line.number();
+            let name = self.encoding().name();
             return Err(invalid(format!("line {line} is not {name}: {ADVICE_UTF8}")));
         }
         Ok(())
@@ -177,20 +175,32 @@ impl<R: Read> Read for Reader<R> {
 mod tests {
     use super::*;
 
-    fn forms(text: &str) -> Vec<Vec<u8>> {
-        let marked = ["", "\u{feff}", "\u{feff}\u{feff}"].map(|marks| format!("{marks}{text}"));
-        let forms = marked.iter().flat_map(|text| {
-            let units = text.encode_utf16();
-            let little = units.clone().flat_map(u16::to_le_bytes).collect();
-            [text.as_bytes().to_vec(), little, units.flat_map(u16::to_be_bytes).collect()]
-        });
-        forms.collect()
+    fn utf16(text: &str) -> [Vec<u8>; 2] {
+        let little = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        [little, big]
     }
 
     #[test]
     fn each_form_gives_the_same_text() {
         for text in [String::new(), "café 😀\r\n".to_owned(), "ab😀\u{feff}".repeat(30_000)] {
-            assert!(forms(&text).iter().all(|form| decode(form).unwrap() == text));
+            let marked = format!("\u{feff}{text}");
+            let [little, big] = utf16(&marked);
+            for form in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+                assert!(decode(form).unwrap() == text);
+            }
+        }
+    }
+
+    #[test]
+    fn utf16_without_a_mark_must_be_named() {
+        let [little, big] = utf16("SELECT 'é'");
+        for (bytes, name) in [(little, "utf-16le"), (big, "utf-16be")] {
+            let error = decode(&bytes).unwrap_err().to_string();
+            assert!(error.contains("UTF-16 without a byte order mark"), "{error}");
+
+            let reader = Reader::with_encoding(&bytes[..], Encoding::for_label(name.as_bytes()));
+            assert_eq!(io::read_to_string(reader).unwrap(), "SELECT 'é'");
         }
     }
 
@@ -201,7 +211,13 @@ mod tests {
         assert!(error(&[&b"a\r\n".repeat(50_000), &b"\xff"[..]].concat()).contains("line 50001 "));
         assert!(error(b"\xff\xfea\0b").starts_with("line 1 is not UTF-16LE"));
         assert!(error(b"\xff\xfe\0\0a\0\0\0").contains("UTF-32"));
-        assert!(read_lines(Path::new("/dev/zero")).unwrap_err().to_string().contains("16 MiB"));
+    }
+
+    #[test]
+    fn a_file_of_lines_has_a_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "a".repeat(16 << 20)).unwrap();
+        assert!(read_lines(file.path()).unwrap_err().to_string().contains("16 MiB"));
     }
 
     #[test]

@@ -580,23 +580,18 @@ impl RequestParts {
         Ok(self.body.get_or_init(|| whole.freeze()))
     }
 
-    /// Decodes a body that begins with a mark or is UTF-16. Looks at only two bytes of any other.
+    /// Decodes a body that begins with a byte order mark.
     pub(crate) async fn unmark<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
-        match body[..] {
-            [0 | 0x80..=0xFF, ..] | [_, 0, ..] => {
-                Box::pin(self.decode(body.clone())).await.map(Cow::Owned)
-            }
-            _ => Ok(Cow::Borrowed(body)),
+        if quire_text::Encoding::for_bom(body).is_none() {
+            return Ok(Cow::Borrowed(body));
         }
+        Box::pin(self.decode(body.clone())).await.map(Cow::Owned)
     }
 
     async fn decode(&self, body: Bytes) -> Result<Bytes, Problem> {
         self.hold(5 * body.len())?;
-        let decoded = self.member().env().executor.blocking(move || {
-            let text = quire_text::decode(&body)?.into_owned();
-            let marks = text.len() - text.trim_start_matches(quire_text::is_invisible).len();
-            Ok(Bytes::from(text).slice(marks..))
-        });
+        let decode = move || quire_text::decode(&body).map(Bytes::from);
+        let decoded = self.member().env().executor.blocking(decode);
         let wrong = |why: std::io::Error| Problem::bad("BAD_REQUEST", format!("the body: {why}"));
         decoded.await.ok_or_else(Problem::not_leader)?.map_err(wrong)
     }

@@ -20,9 +20,9 @@ const FUNCTIONS: &[Scalar] = &[
     ("rpad", 3, |it| pad(it, false)),
     ("repeat", 2, repeat),
     ("reverse", 1, |it| Ok(string(it, 0).map(|it| it.chars().rev().collect::<String>().into()))),
-    ("md5", 1, |it| hash(it, |bytes| hex(&md5::Md5::digest(bytes)))),
+    ("md5", 1, |it| hash(it, |bytes| hex::encode(md5::Md5::digest(bytes)))),
     ("sha1", 1, |it| hash(it, |bytes| by_ring(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, bytes))),
-    ("sha224", 1, |it| hash(it, |bytes| hex(&sha2::Sha224::digest(bytes)))),
+    ("sha224", 1, |it| hash(it, |bytes| hex::encode(sha2::Sha224::digest(bytes)))),
     ("sha256", 1, |it| hash(it, |bytes| by_ring(&ring::digest::SHA256, bytes))),
     ("sha384", 1, |it| hash(it, |bytes| by_ring(&ring::digest::SHA384, bytes))),
     ("sha512", 1, |it| hash(it, |bytes| by_ring(&ring::digest::SHA512, bytes))),
@@ -94,12 +94,8 @@ fn pad(context: &Context<'_>, is_left: bool) -> Result<Option<Value>> {
     Ok(Some(padded.into()))
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 fn by_ring(algorithm: &'static ring::digest::Algorithm, bytes: &[u8]) -> String {
-    hex(ring::digest::digest(algorithm, bytes).as_ref())
+    hex::encode(ring::digest::digest(algorithm, bytes))
 }
 
 fn hash(context: &Context<'_>, digest: fn(&[u8]) -> String) -> Result<Option<Value>> {
@@ -109,7 +105,7 @@ fn hash(context: &Context<'_>, digest: fn(&[u8]) -> String) -> Result<Option<Val
 /// Sets the version and the variant of RFC 9562. Django stores a UUID without dashes.
 fn uuid(version: u8, mut bytes: [u8; 16]) -> String {
     (bytes[6], bytes[8]) = (bytes[6] & 0x0F | version << 4, bytes[8] & 0x3F | 0x80);
-    hex(&bytes)
+    hex::encode(bytes)
 }
 
 struct Variance {

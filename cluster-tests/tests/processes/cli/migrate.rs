@@ -152,6 +152,34 @@ async fn a_down_section_never_runs() -> Result<()> {
     Ok(())
 }
 
+/// However an editor has saved a file, it stores the same rows and counts as the clean file. A file
+/// whose text cannot be known is refused.
+#[tokio::test(flavor = "multi_thread")]
+async fn each_variant_of_a_file_gives_the_same_rows_or_is_refused() -> Result<()> {
+    let cluster = &*CLUSTER.get().await?;
+    let clean = "-- A table.\nCREATE TABLE t(n);\n-- A row.\nINSERT INTO t VALUES ('café');\n";
+    let dir = &folder(cluster, "variants", &[("1_a.sql", clean)])?;
+    let file = format!("{dir}/1_a.sql");
+
+    for (number, twin) in twins(clean).iter().enumerate() {
+        let name = &format!("m_variant{number}");
+        fs::write(&file, twin)?;
+        run(cluster, &["migrate", name, dir])?;
+        assert_eq!(integer(cluster, name, "SELECT sum(n = 'café') FROM t").await?, 1);
+        fs::write(&file, clean)?;
+        assert_eq!(states(cluster, name, dir)?, ["applied"]);
+    }
+
+    let latin1: Vec<u8> = clean.chars().map(|c| c as u8).collect();
+    let unmarked = clean.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for (bytes, cause) in [(latin1, "line 4 is not UTF-8"), (unmarked, "without a byte order mark")]
+    {
+        fs::write(&file, bytes)?;
+        refused(&cluster.quire(&["migrate", "m_no_variant", dir])?, cause)?;
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
     let (cluster, name) = (&*CLUSTER.get().await?, "m_wrong");

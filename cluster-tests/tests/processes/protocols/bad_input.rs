@@ -361,8 +361,8 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
         ("\u{feff}ATTACH 'refused-attached.db' AS x", "ATTACH or VACUUM INTO a file"),
         ("ATTACH 'refused-attached.db' AS x", "ATTACH or VACUUM INTO a file"),
         ("ATTACH 'file:refused-attached.db?vfs=unix' AS x", "ATTACH or VACUUM INTO a file"),
-        ("ATTACH 'refused-' || 'attached.db' AS x", "action 24"),
-        ("ATTACH (SELECT 'refused-attached.db') AS x", "action 24"),
+        ("ATTACH 'refused-' || 'attached.db' AS x", "ATTACH of a parameter or an expression"),
+        ("ATTACH (SELECT 'refused-attached.db') AS x", "ATTACH of a parameter or an expression"),
         ("VACUUM INTO 'refused-vacuumed.db'", "ATTACH or VACUUM INTO a file"),
         ("VACUUM INTO 'refused-' || 'vacuumed.db'", "ATTACH or VACUUM INTO a file"),
         ("SELECT load_extension('refused.so')", "function load_extension"),
@@ -412,7 +412,9 @@ async fn databases_without_a_name_may_be_attached_and_are_the_sessions_own() -> 
     assert_eq!(two.query("SELECT * FROM m.t").await?.failure().context("no table")?.0, 1);
     one.run("DETACH m; DETACH e").await?;
     let refused = denied_operation(one.exec("ATTACH ? AS x").await?.failure());
-    assert!(refused.is_some(), "a name in a parameter");
+    assert!(refused.context("it ran")?.contains("write ':memory:' or ''"));
+    let refused = denied_operation(two.exec("VACUUM INTO 'copy.db'").await?.failure());
+    assert!(refused.context("it ran")?.contains("quire dump"));
     Ok(())
 }
 

@@ -36,9 +36,8 @@ struct Exchange {
     ours: Option<(Vec<u8>, String)>,
 }
 
-fn bytes(hex: &str) -> Result<Vec<u8>> {
-    ensure!(hex.len().is_multiple_of(2), "half a byte in {hex}");
-    (0..hex.len()).step_by(2).map(|at| Ok(u8::from_str_radix(&hex[at..at + 2], 16)?)).collect()
+fn bytes(digits: &str) -> Result<Vec<u8>> {
+    Ok(hex::decode(digits)?)
 }
 
 fn parse() -> Result<Vec<Exchange>> {
@@ -134,7 +133,7 @@ async fn recorded_conversations_are_answered_byte_for_byte() -> Result<()> {
         if said != expected {
             wrong += 1;
             let hex = |bytes: Option<Vec<u8>>| {
-                let bytes = bytes.map(|b| b.iter().map(|b| format!("{b:02x}")).collect::<String>());
+                let bytes = bytes.map(hex::encode);
                 bytes.unwrap_or_else(|| "closed".to_owned())
             };
             eprintln!("{on}: {}\n  is  {}\n  not {}", exchange.asked, hex(said), hex(expected));

@@ -69,6 +69,8 @@ fn each_form_of_a_secret_gives_the_same_ca_and_an_odd_line_is_named() -> Result<
     {
         assert_eq!(ca(&form)?.0, clean, "{form:?}");
     }
+    let unmarked: Vec<u8> = LINE.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    ensure!(ca(&unmarked)?.1.contains("UTF-16 without a byte order mark"));
     let wrapped = format!("{0}\n{0}", &LINE[..32]);
     let short = format!("\u{feff}{}", &LINE[..30]);
     for odd in [format!("'{LINE}'"), format!("SECRET={LINE}"), LINE[..50].into(), wrapped, short] {

@@ -21,15 +21,15 @@ fn encodings(text: &str) -> Vec<Vec<u8>> {
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     vec![
         windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
-        text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
-        format!("\u{200b}{}", text.replace('\n', "\r")).into(),
+        windows.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        text.replace('\n', "\r").into(),
         windows.into(),
     ]
 }
 
 /// Returns the [`encodings`], and `text` with blanks at the ends of its lines.
 pub(super) fn forms(text: &str) -> Vec<Vec<u8>> {
-    [encodings(text), vec![text.replace('\n', " \u{200b}\t\n").into()]].concat()
+    [encodings(text), vec![text.replace('\n', " \t\n").into()]].concat()
 }
 
 fn refusal(words: &str) -> Result<String> {
@@ -121,8 +121,9 @@ async fn a_password_keeps_its_blanks_but_not_the_marks_of_its_file() -> Result<(
         )?;
         assert_eq!(status(" open sésame ").await?, 200);
     }
-    assert_eq!((status(marked).await?, status("open sésame").await?), (200, 401));
-    // Version 0.14 stores the mark.
+    assert_eq!(status("open sésame").await?, 401);
+    // Over HTTP, each character belongs to the password.
+    assert_eq!(status(marked).await?, 401);
     secure.as_admin().await?.ok("PUT /users/ada", json!({ "password": marked })).await?;
     assert_eq!(status(marked).await?, 200);
     Ok(())
@@ -147,6 +148,14 @@ async fn a_body_may_have_any_encoding() -> Result<()> {
         let latin: Vec<u8> = body.chars().map(|c| c as u8).collect();
         let answer = http.send_bytes(&line, latin).await?.text();
         ensure!(answer.contains("line 2 is not UTF-8"), "{answer}");
+
+        // Without a mark, this is UTF-8 with NULs. It must not pass as an empty script.
+        let ascii = body.replace('é', "e");
+        for to_bytes in [u16::to_le_bytes, u16::to_be_bytes] {
+            let unmarked: Vec<u8> = ascii.encode_utf16().flat_map(to_bytes).collect();
+            let answer = http.send_bytes(&line, unmarked).await?;
+            ensure!(answer.status == 400, "{}", answer.text());
+        }
     }
     Ok(())
 }

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use quire_base::codec::hexadecimal;
 use quire_base::sql::{self, lexer};
 use quire_client::Value;
 
@@ -57,14 +56,14 @@ pub fn value(value: &Value, keeps_newlines: bool) -> String {
         Value::Boolean(value) => u8::from(*value).to_string(),
         Value::Float(value) => float(*value),
         Value::Text(value) | Value::Iso8601(value) => text(value.as_bytes(), keeps_newlines),
-        Value::Blob(blob) => format!("X'{}'", hexadecimal(blob)),
+        Value::Blob(blob) => format!("X'{}'", hex::encode(blob)),
     }
 }
 
 /// Returns an expression for a text. Of the control characters, only tabs stay in it, and LF if
 /// `keeps_newlines` is set.
 pub fn text(bytes: &[u8], keeps_newlines: bool) -> String {
-    let cast = || format!("CAST(X'{}' AS TEXT)", hexadecimal(bytes));
+    let cast = || format!("CAST(X'{}' AS TEXT)", hex::encode(bytes));
     let Ok(text) = str::from_utf8(bytes) else { return cast() };
     let is_kept = |c: char| !c.is_control() || c == '\t' || c == '\n' && keeps_newlines;
     let controls: BTreeSet<char> = text.chars().filter(|c| !is_kept(*c)).collect();

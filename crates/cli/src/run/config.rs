@@ -9,7 +9,7 @@ use clap::Subcommand;
 use quire_config::Config;
 
 use crate::args::{LogArgs, NodeArgs};
-use crate::process::{CommandError, note, say};
+use crate::process::{CommandError, say};
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ConfigCommand {
@@ -23,20 +23,12 @@ pub enum ConfigCommand {
 }
 
 pub(crate) fn run(command: &ConfigCommand, log: &LogArgs) -> Result<(), CommandError> {
-    let config = match command {
+    match command {
         ConfigCommand::Check { file } => {
-            let config = Config::from_file(file)?;
+            Config::from_file(file)?;
             say(format_args!("{}: ok", file.display()));
-            config
         }
-        ConfigCommand::Print(node) => {
-            let config = node.load(log)?;
-            say(config.to_toml().trim_end());
-            config
-        }
-    };
-    for warning in config.warnings() {
-        note(format_args!("warning: {warning}"));
+        ConfigCommand::Print(node) => say(node.load(log)?.to_toml().trim_end()),
     }
     Ok(())
 }

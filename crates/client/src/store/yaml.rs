@@ -57,13 +57,10 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
     if text.trim().is_empty() {
         return Ok(Vec::new());
     }
-    let mut servers: Vec<Server> =
-        serde_saphyr::from_str(&text).map_err(|error| named(path, error))?;
+    let servers: Vec<Server> = serde_saphyr::from_str(&text).map_err(|error| named(path, error))?;
     if servers.len() > SERVERS_MAX {
         return Err(named(path, format!("more than {SERVERS_MAX} servers")));
     }
-    // Quotes may enclose invisible characters too.
-    servers.iter_mut().for_each(|server| server.address = quire_text::tidy(&server.address));
     Ok(servers)
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use futures_util::future::BoxFuture;
+use quire_text::decode_pem;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
@@ -40,7 +41,7 @@ impl TlsDial {
     ) -> Result<TlsDial, DriverError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(
-            CertificateDer::pem_slice_iter(&tidy(authorities)).flatten(),
+            CertificateDer::pem_slice_iter(decode_pem(authorities).as_bytes()).flatten(),
         );
         if roots.is_empty() {
             return Err(invalid("there is no CA certificate in PEM form"));
@@ -54,8 +55,11 @@ impl TlsDial {
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((chain, key)) => {
-                let chain = CertificateDer::pem_slice_iter(&tidy(chain)).flatten().collect();
-                let key = PrivateKeyDer::from_pem_slice(&tidy(key)).map_err(invalid)?;
+                let chain = CertificateDer::pem_slice_iter(decode_pem(chain).as_bytes())
+                    .flatten()
+                    .collect();
+                let key =
+                    PrivateKeyDer::from_pem_slice(decode_pem(key).as_bytes()).map_err(invalid)?;
                 builder.with_client_auth_cert(chain, key).map_err(invalid)?
             }
         };
@@ -67,11 +71,6 @@ impl From<Arc<ClientConfig>> for TlsDial {
     fn from(config: Arc<ClientConfig>) -> TlsDial {
         TlsDial(config)
     }
-}
-
-/// Bytes that cannot be decoded stay as they are: PEM allows any bytes between its sections.
-fn tidy(pem: &[u8]) -> Vec<u8> {
-    quire_text::decode(pem).map_or_else(|_| pem.to_vec(), |text| quire_text::tidy(&text).into())
 }
 
 fn invalid(why: impl std::fmt::Display) -> DriverError {

@@ -54,7 +54,7 @@ impl Proof {
     pub(super) fn checksum(self, text: &str) -> Option<String> {
         match self {
             Proof::Flyway => Some(flyway_checksum(text)),
-            Proof::Sqlx => Some(hex(&Sha384::digest(text.as_bytes()))),
+            Proof::Sqlx => Some(hex::encode(Sha384::digest(text.as_bytes()))),
             Proof::Quire => Some(digest::of_tidy(text)),
             Proof::Nothing | Proof::Name | Proof::Prisma | Proof::Drizzle | Proof::Liquibase => {
                 None
@@ -92,17 +92,12 @@ impl Proof {
 fn has_checksum<D: Digest>(text: &str, checksum: &str) -> bool {
     let unix = text.replace("\r\n", "\n");
     let forms = [text, &unix, &unix.replace('\n', "\r\n")];
-    forms.iter().any(|form| hex(&D::digest(form.as_bytes())) == checksum)
+    forms.iter().any(|form| hex::encode(D::digest(form.as_bytes())) == checksum)
 }
 
 /// Flyway's checksum leaves out the line ends.
 pub(super) fn flyway_checksum(text: &str) -> String {
     crc32fast::hash(text.replace(['\r', '\n'], "").as_bytes()).cast_signed().to_string()
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    let digits: Vec<String> = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    digits.concat()
 }
 
 /// Returns the words of a name that stay when a file is renamed for another tool.

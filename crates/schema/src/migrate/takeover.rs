@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::inherited::Inherited;
 use super::order::Journal;
 use super::other_tools::{self, History, Key, Outcome, Row};
-use super::proof::{Proof, flyway_checksum, hex};
+use super::proof::{Proof, flyway_checksum};
 use super::versions::Versions;
 use crate::database::Tx;
 use crate::error::Error;
@@ -391,7 +391,7 @@ impl Files<'_> {
         let mut by_hash: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (place, text) in self.texts.iter().enumerate().rev() {
             let Some(text) = text else { continue };
-            by_hash.entry(hex(&Sha256::digest(text.as_bytes()))).or_default().push(place);
+            by_hash.entry(hex::encode(Sha256::digest(text.as_bytes()))).or_default().push(place);
         }
         by_hash
     }

@@ -59,7 +59,7 @@ impl PatchFile {
         let text = quire_text::decode(&bytes)
             .map_err(|error| failed("failed to read file", error.to_string()))?;
         let tidy_digest = digest::of_tidy(&text);
-        Ok(Some(Patch { file: self.clone(), text: text.into_owned(), digest, tidy_digest }))
+        Ok(Some(Patch { file: self.clone(), text, digest, tidy_digest }))
     }
 
     fn around(&self) -> String {

@@ -66,7 +66,7 @@ async fn the_command_says_how_it_read_a_time() -> Result<()> {
     says(&count(&cluster, "Europe/Berlin", time)?, 1, reading)?;
     says(&count(&cluster, "CEST", time)?, 2, "TZ=CEST is no known time zone")?;
     says(&count(&cluster, "UTC+2", time)?, 2, "TZ=UTC+2 is ambiguous")?;
-    says(&count(&cluster, "UTC", "5M ago")?, 1, "M means months")?;
+    says(&count(&cluster, "UTC", "5M ago")?, 2, "write min or months")?;
     says(&count(&cluster, "UTC", "1593605100")?, 1, "write @1593605100")?;
     says(&count(&cluster, "CEST", "latest")?, 0, "shop at version 1")
 }

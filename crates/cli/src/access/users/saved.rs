@@ -134,7 +134,7 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
         Box::new(std::fs::File::open(path)?)
     };
     input.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
-    let bytes = quire_text::tidy(&quire_text::decode(&bytes)?).into_bytes();
+    let bytes = quire_text::decode(&bytes)?.into_bytes();
     let wrong = |error| anyhow!("it is damaged, or no file of `quire user export` ({error})");
     let Format { format } = serde_json::from_slice(&bytes).map_err(wrong)?;
     ensure!(format <= FORMAT, "it has format {format}, of a newer version of quire");

@@ -1,25 +1,22 @@
-//! Reads the value of `--as-of`: a version, or a time as people type it. `words` takes a text
-//! apart, and `zone` finds its offset from UTC.
+//! Reads the value of `--as-of`: a version, or a time as people type it. `forms` lists the
+//! accepted forms, and `zone` finds its offset from UTC.
 //!
 //! *Invariant*: a text with two plausible readings is refused. A time is rounded down, so that it
 //! includes no later commit.
 
+mod forms;
 #[cfg(test)]
 mod tests;
-mod words;
 mod zone;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 
 use quire_backup::history::{AsOf, show_time};
 use quire_config::duration;
-use quire_text::is_invisible;
 
-use crate::args::warn_of_months;
 use crate::process::note;
-use words::Written;
 pub use zone::LocalZone;
 
 /// A number from here on is more likely a Unix time than a version.
@@ -36,9 +33,6 @@ pub(crate) fn parse_as_of(text: &str) -> Result<AsOf> {
 
     match as_of {
         AsOf::Time(ms) => {
-            if let Some(age) = strip_ago(text.trim()) {
-                warn_of_months(age);
-            }
             note(format_args!("\"{}\" is read as {}", text.trim(), describe(ms, now, &local)?));
         }
         AsOf::Version(version) if version >= UNIX_TIME_MIN => {
@@ -80,7 +74,6 @@ fn describe(ms: u64, now: Timestamp, local: &LocalZone) -> Result<String> {
 
 /// Reads a version or a time that is not after `now`.
 pub fn parse_at(text: &str, now: Timestamp, local: &LocalZone) -> Result<AsOf> {
-    let text = text.replace(is_invisible, "");
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
 
     if text.eq_ignore_ascii_case("latest") || text.eq_ignore_ascii_case("now") {
@@ -93,9 +86,11 @@ pub fn parse_at(text: &str, now: Timestamp, local: &LocalZone) -> Result<AsOf> {
     let time = if let Some(seconds) = text.strip_prefix('@') {
         parse_unix_time(seconds)?
     } else if let Some(age) = strip_ago(&text) {
-        now.checked_sub(parse_age(age)?).map_err(|_| anyhow!("that is before 1970"))?
+        let advice = "write an age like \"10 minutes ago\" or \"1h 30m ago\"";
+        let age = duration::parse(age, advice).map_err(anyhow::Error::msg)?;
+        now.checked_sub(age).map_err(|_| anyhow!("that is before 1970"))?
     } else {
-        Written::parse(&text)?.resolve(now, local)?
+        forms::parse(&text, now, local)?
     };
 
     if time > now {
@@ -109,17 +104,6 @@ fn strip_ago(text: &str) -> Option<&str> {
     let (age, end) = text.split_at_checked(text.len().checked_sub("ago".len())?)?;
     // The zones of Chicago and Santiago end with the same letters.
     (end.eq_ignore_ascii_case("ago") && !age.contains('/')).then_some(age)
-}
-
-/// Reads the "10 minutes" of "10 minutes ago".
-fn parse_age(text: &str) -> Result<std::time::Duration> {
-    let words = text.split_whitespace().filter(|word| *word != "and");
-    let words = words.map(|word| match word {
-        "a" | "an" | "one" => "1",
-        other => other.trim_end_matches(','),
-    });
-    duration::parse(&words.collect::<Vec<_>>().join(" "))
-        .context("write an age like \"10 minutes ago\" or \"1h 30m ago\"")
 }
 
 /// Reads seconds since 1970, as `date +%s` and `date +%s.%N` print them.

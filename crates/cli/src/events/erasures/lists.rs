@@ -23,7 +23,7 @@ pub(super) fn read_file(path: &Path) -> Result<Vec<String>> {
     let name = path.display();
     let text = quire_text::read(path).with_context(|| format!("cannot read {name}"))?;
     let mut subjects = Vec::new();
-    for (line, number) in quire_text::tidy(&text).lines().zip(1_u64..) {
+    for (line, number) in text.lines().map(str::trim).zip(1_u64..) {
         if line.is_empty() {
             continue;
         }

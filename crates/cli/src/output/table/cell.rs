@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use base64::prelude::*;
 
-use quire_base::codec::hexadecimal;
 use quire_client::wire::Value;
 
 use crate::output::escape::printable;
@@ -35,7 +34,7 @@ pub(super) fn table_cell(value: &Value) -> String {
         Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
         Value::Float(value) => float(*value),
         Value::Text(text) | Value::Iso8601(text) => printable(text.as_bytes()),
-        Value::Blob(blob) => format!("x'{}'", hexadecimal(blob)),
+        Value::Blob(blob) => format!("x'{}'", hex::encode(blob)),
         Value::Boolean(value) => u8::from(*value).to_string(),
     }
 }
@@ -65,7 +64,7 @@ pub(super) fn json_value(value: &Value) -> String {
                 serde_json::json!({"base64": BASE64_STANDARD.encode(text.as_bytes())}).to_string()
             }
         },
-        Value::Blob(blob) => format!("\"{}\"", hexadecimal(blob)),
+        Value::Blob(blob) => format!("\"{}\"", hex::encode(blob)),
         Value::Boolean(value) => value.to_string(),
     }
 }
@@ -90,7 +89,7 @@ pub(super) fn html(text: &str) -> String {
 pub(super) fn csv_field(value: &Value, separator: &str, null: &str) -> Vec<u8> {
     let text = match value {
         Value::Null => return null.into(),
-        Value::Blob(blob) => hexadecimal(blob).into_bytes(),
+        Value::Blob(blob) => hex::encode(blob).into_bytes(),
         value => plain(value, null),
     };
     let shown = String::from_utf8_lossy(&text);

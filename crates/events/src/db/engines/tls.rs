@@ -15,8 +15,7 @@ pub(super) fn provider() -> CryptoProvider {
 /// Reads the PEM file that the URL's option `option` names.
 pub(super) fn read_pem(option: &str, path: &str) -> Result<Vec<u8>, DbError> {
     let bytes = std::fs::read(path).map_err(|why| bad_file(option, path, why))?;
-    // PEM allows any bytes between its sections.
-    Ok(quire_text::decode(&bytes).map(|text| quire_text::tidy(&text).into()).unwrap_or(bytes))
+    Ok(quire_text::decode_pem(&bytes).into_bytes())
 }
 
 pub(super) fn read_certificates(
