@@ -5,8 +5,9 @@ use std::io::BufReader;
 use quire_base::sql;
 use quire_cli::data::files::column::Column;
 use quire_cli::data::files::plan::Options;
+use quire_cli::data::files::remarks::Severity;
 use quire_cli::data::files::statements::{self, Part};
-use quire_cli::data::files::{csv, dialects, field, json};
+use quire_cli::data::files::{csv, dialects, json};
 use quire_client::Value;
 use quire_text::Reader;
 
@@ -15,7 +16,7 @@ use super::Input;
 /// Pieces of files, between tildes.
 const ROWS: &str = "a~b~a b~,~,~;~\t~|~\n~\n~\r\n~\r~\"~\"\"~ ~0~1~234~.~-~+~e~/~2026~Jan~é~\u{feff}~\\N~\
                     x'00'~'~=~sep=~#~{\"a\":~,\"b\":~}~[~]~null~{\"base64\":\"AA==\"}~\\~Inf~00ff~\
-                    NULL~true~NaN~500~\\n";
+                    NULL~true~NaN~500~\\n~NA~$~%~(~)~:~Total~31/01/~Source: ";
 const SQL: &str = "INSERT INTO t VALUES~(1)~(~)~,~;~;~'~\"~[~]~-~--~/~/*~*/~*~\n~\r~ ~x~\\~\
                    CREATE TRIGGER ~END";
 
@@ -43,12 +44,15 @@ fn read(
     let survey = if is_csv { csv::survey } else { json::survey };
     let plan = survey(&|| Ok(Box::new(Reader::new(bytes))), table, options);
     let (plan, mut rows) = (plan.map_err(|error| error.to_string())?, Vec::new());
-    let remarks = (plan.rows)(&mut Reader::new(bytes), &mut |_, row| {
+    let second_pass = (plan.rows)(&mut Reader::new(bytes), &mut |_, row| {
         assert!(!row.is_empty() && row.len() == plan.columns.len());
         rows.push(row.clone());
         Ok(())
     });
-    remarks.expect("the first pass has accepted the file").findings(&plan.columns);
+    second_pass.expect("the first pass has accepted the file");
+    if let Some(refusal) = plan.findings.iter().find(|it| it.severity == Severity::Refusal) {
+        return Err(refusal.text());
+    }
     Ok(rows)
 }
 
@@ -67,11 +71,9 @@ fn any_file(bytes: &[u8], input: &mut Input<'_>) {
         skip_first: input.rarely(5).into(),
         skip_last: input.rarely(5).into(),
         pad: input.rarely(4),
-        number_names: input.rarely(4),
         escapes: input.rarely(4),
         quote: input.rarely(8).then_some(b'\''),
         transpose: input.rarely(5),
-        allow_nan: input.rarely(4),
         rows_in: input.rarely(8).then(|| "a".to_owned()),
         ..Options::default()
     };
@@ -99,8 +101,9 @@ fn written_rows_come_back(input: &mut Input<'_>) {
         table.push(column);
     }
     let (mut rows, mut csv, mut lines) = (Vec::new(), String::new(), String::new());
-    let style = field::Style { separator: ',', guards: false };
-    field::write_header(&mut csv, &table, style);
+    let options = Options { exact: input.rarely(2), ..Options::default() };
+    let mut writer = csv::Writer::new(&table, input.choose(b",\t"), options.exact);
+    writer.write_header(&mut csv);
     for _ in 0..input.below(6) {
         let mut value = |column: &Column| match (input.below(8), column.declared != "TEXT") {
             (0, _) => Value::Null,
@@ -112,12 +115,13 @@ fn written_rows_come_back(input: &mut Input<'_>) {
             _ => text(input, ROWS, 4).into(),
         };
         let row: Vec<Value> = table.iter().map(|it| stored(value(it), it)).collect();
-        field::write_row(&mut csv, &table, &row, style);
-        json::write_row(&mut lines, &table, &row);
+        writer.write_row(&mut csv, &row);
+        json::Writer::new(&table).write_row(&mut lines, &row);
+        lines.push('\n');
         rows.push(row);
     }
     for (text, is_csv) in [(csv, true), (lines, false)] {
-        let read = read(text.as_bytes(), is_csv, &table, &Options::default());
+        let read = read(text.as_bytes(), is_csv, &table, &options);
         assert_eq!(read.as_ref(), Ok(&rows), "{text:?}");
     }
 }

@@ -55,12 +55,15 @@ function csvField(value, isExact) {
 }
 
 /** @type {(result: Result, isExact: boolean) => string[]} */
-const toCsv = ({ columns, rows }, isExact) =>
-  [columns, ...rows].map((row) => {
+const toCsv = ({ columns, rows }, isExact) => [
+  // With quotes around plain names, an import would not take those of a value for the sign of a text.
+  `${columns.map((name) => (/^\w+$/.test(name) ? name : csvField(name, isExact))).join(",")}\r\n`,
+  ...rows.map((row) => {
     // A reader would skip an empty line.
     const mark = row.every((value) => value === null) ? "\\N" : "";
     return `${mark}${row.map((value) => csvField(value, isExact)).join(",")}\r\n`;
-  });
+  }),
+];
 
 /** @param {Result} result */
 function toJsonArray({ columns, rows }) {

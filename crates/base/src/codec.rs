@@ -167,8 +167,3 @@ pub fn put_bytes_u32(out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
     out.extend_from_slice(bytes);
     Some(())
 }
-
-pub fn hexadecimal(bytes: &[u8]) -> String {
-    let halves = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
-    halves.filter_map(|half| char::from_digit(half.into(), 16)).collect()
-}

@@ -1,15 +1,16 @@
 //! `quire import` and the shell's `.import`. Good files arrive unchanged. A bad file is refused in
 //! one line, and changes nothing. The drill `import` has a large file, and kills.
 
-mod advice;
-mod doubts;
 mod dumps;
 mod exports;
-mod losses;
+mod next_files;
 mod parts;
 mod refusals;
+mod rows;
 mod runs;
 mod tables;
+mod values;
+mod variants;
 
 use std::fs;
 use std::os::unix::fs::FileExt as _;

@@ -12,14 +12,14 @@ use clap::Args;
 use crate::data::database::ClusterArgs;
 use crate::process::unless_interrupted;
 use quire_base::sql::{self, lexer::quoted};
-use quire_client::{Options, Session, params};
+use quire_client::{Options, RowStream, Session, params};
 use quire_disk::directory_of;
 
 use super::import::table::Table;
 use super::sql_dump::{self, Selection};
-use crate::data::files::column::Column;
+use crate::data::files::column::{Column, Spelling};
 use crate::data::files::input::Format;
-use crate::data::files::{field, json};
+use crate::data::files::{csv, json};
 
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
@@ -34,7 +34,8 @@ pub struct ExportArgs {
     /// Format [default: by the name of the file, else sql for a database and csv for rows]
     #[arg(long)]
     format: Option<Format>,
-    /// CSV: put no ' before a text that a spreadsheet would take for a formula
+    /// CSV: put no ' before a text that a spreadsheet would take for a formula; read such a file
+    /// with `quire import --exact`
     #[arg(long)]
     exact: bool,
     /// Replace the file if it exists
@@ -51,15 +52,14 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
     let format = match (args.format.or(file.and_then(Format::of_name)), file) {
         (Some(format), _) => format,
         (None, Some(file)) => {
-            bail!("{} does not end in .sql, .csv, .tsv or .jsonl: use --format", file.display())
+            bail!(
+                "{} does not end in .sql, .csv, .tsv, .json or .jsonl: use --format",
+                file.display()
+            )
         }
         (None, None) if args.table.is_none() && args.query.is_none() => Format::Sql,
         (None, None) => Format::Csv,
     };
-    let is_named_json = file.is_some_and(|file| file.extension().is_some_and(|end| end == "json"));
-    if is_named_json && args.format.is_none() {
-        eprintln!("note: each row is one line of JSON; --format json-array writes one array");
-    }
     let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
     let session = &mut client.database(&args.database).session();
     match file {
@@ -149,48 +149,78 @@ async fn write(
         }
     };
     let mut rows = session.query_stream(&query, params![]).await?;
-    let columns = table.map(|table| table.columns).unwrap_or_else(|| {
+    // What an import has noted about a column may be missing in the table that gets the file.
+    let with_type =
+        |it: &Column| Column { awaits_type: false, spelling: Spelling::default(), ..it.clone() };
+    let columns = table.map(|table| table.columns.iter().map(with_type).collect());
+    let columns: Vec<Column> = columns.unwrap_or_else(|| {
         let mut names = rows.columns().to_vec();
         crate::output::table::make_unique(&mut names);
         names.iter().map(|name| Column::new(name, "")).collect()
     });
 
-    let separator = if format == Format::Tsv { '\t' } else { ',' };
-    let style = field::Style { separator, guards: !args.exact };
-    let mut text = String::new();
-    match format {
-        Format::JsonArray => text.push('['),
-        Format::Jsonl => {}
-        _ => field::write_header(&mut text, &columns, style),
+    if format.is_json() {
+        write_json(&mut rows, &columns, format, &mut out).await?;
+    } else {
+        let separator = if format == Format::Tsv { b'\t' } else { b',' };
+        write_csv(&mut rows, csv::Writer::new(&columns, separator, args.exact), &mut out).await?;
     }
-    out.write_all(text.as_bytes())?;
+    Ok(out.flush()?)
+}
 
-    let mut guarded = 0;
-    let mut before_object = "\n";
+async fn write_json(
+    rows: &mut RowStream<'_>,
+    columns: &[Column],
+    format: Format,
+    out: &mut impl Write,
+) -> Result<()> {
+    let writer = json::Writer::new(columns);
+    let is_array = format == Format::Json;
+    let mut text = String::new();
+    let mut before_object = "[\n";
     while let Some(batch) = rows.next_batch().await? {
         text.clear();
         for row in batch.iter() {
-            match format {
-                Format::JsonArray => {
-                    text.push_str(std::mem::replace(&mut before_object, ",\n"));
-                    json::write_row(&mut text, &columns, row);
-                    // The comma comes before the line end.
-                    text.pop();
-                }
-                Format::Jsonl => json::write_row(&mut text, &columns, row),
-                _ => guarded += field::write_row(&mut text, &columns, row, style),
+            if is_array {
+                text.push_str(std::mem::replace(&mut before_object, ",\n"));
+            }
+            writer.write_row(&mut text, row);
+            if !is_array {
+                text.push('\n');
             }
         }
         out.write_all(text.as_bytes())?;
     }
-    if format == Format::JsonArray {
-        out.write_all(b"\n]\n")?;
+
+    if is_array {
+        let is_empty = before_object.starts_with('[');
+        out.write_all(if is_empty { b"[\n]\n" } else { b"\n]\n" })?;
     }
+    Ok(())
+}
+
+async fn write_csv(
+    rows: &mut RowStream<'_>,
+    mut writer: csv::Writer,
+    out: &mut impl Write,
+) -> Result<()> {
+    let mut text = String::new();
+    writer.write_header(&mut text);
+    out.write_all(text.as_bytes())?;
+    while let Some(batch) = rows.next_batch().await? {
+        text.clear();
+        for row in batch.iter() {
+            writer.write_row(&mut text, row);
+        }
+        out.write_all(text.as_bytes())?;
+    }
+
     out.flush()?;
-    if guarded > 0 {
+    if writer.guarded > 0 {
         eprintln!(
-            "note: texts that a spreadsheet would take for formulas got a ' ({guarded}); --exact \
-             leaves it out, and `quire import --guarded` removes it"
+            "note: texts that a spreadsheet would take for formulas got a ' ({}), which `quire \
+             import` removes; --exact leaves it out",
+            writer.guarded
         );
     }
     Ok(())

@@ -8,9 +8,10 @@
 //! | `contents` | the tables of that file, and what a replacement would lose |
 //! | `load` | the steps for the rows of a table |
 //! | `table`, `rows` | the table in the cluster; the passes over the file |
+//! | `definition` | the types and comments that an import gives to columns |
 //! | `insert`, `references` | one transaction; the row that breaks a foreign key |
 //! | `bookmark` | how far an import in parts has got |
-//! | `report` | `--dry-run` and `--strict` |
+//! | `report` | the notes and the refusals, and `--dry-run` |
 //!
 //! *Invariant*: the cluster's databases change in one step at the end, or not at all, unless the
 //! user asks for `--commit-every`. The user's file is only read.
@@ -18,6 +19,7 @@
 mod bookmark;
 mod contents;
 mod database;
+mod definition;
 mod dump;
 mod insert;
 mod literals;

@@ -1,4 +1,5 @@
-//! Turns libSQL's ALTER COLUMN into statements of SQLite, for Hrana and for `quire migrate`.
+//! Turns libSQL's ALTER COLUMN into statements of SQLite, for Hrana and for `quire migrate`. An
+//! import changes the type of a column in the same way.
 //!
 //! The table is made again under its own name, so views and other tables need no change. libSQL
 //! only edits the schema's text, which can leave rows that break the new definition.
@@ -28,10 +29,11 @@ pub const DESCRIBE: &str = "SELECT json_object('name', s.name, 'create', s.sql, 
     FROM main.sqlite_schema s, pragma_table_list l WHERE l.schema = 'main' AND l.type = 'table' \
     AND s.type = 'table' AND s.name = l.name AND l.name = ? COLLATE NOCASE";
 
+/// The answer to [`DESCRIBE`].
 #[derive(Deserialize)]
-struct Table {
+pub struct Table {
     name: String,
-    create: String,
+    pub create: String,
     has_rowid: bool,
     /// A temporary table with the same name, or a temporary trigger on the table.
     temporary: Option<String>,
@@ -89,6 +91,12 @@ fn split_list(sql: &str) -> Vec<&str> {
     parts.into_iter().chain(range).filter_map(|range| sql.get(range)).collect()
 }
 
+/// Returns the definitions of the columns and of the constraints in a CREATE TABLE.
+pub fn definitions(create: &str) -> Vec<&str> {
+    let open = tokens(create).find(|token| *token == "(");
+    split_list(open.and_then(|open| create.get(offset(create, open) + 1..)).unwrap_or_default())
+}
+
 impl<'a> Change<'a> {
     /// Returns `None` for any other statement, and for one with wrong syntax.
     pub fn parse(sql: &'a str) -> Option<Change<'a>> {
@@ -120,9 +128,7 @@ impl<'a> Change<'a> {
         if !has_name(self.definition) {
             return Err(refused("the name must stay: use ALTER TABLE .. RENAME COLUMN"));
         }
-        let list = tokens(create).find(|token| *token == "(");
-        let list = list.and_then(|open| create.get(offset(create, open) + 1..)).unwrap_or_default();
-        let old = split_list(list).into_iter().find(|definition| has_name(definition));
+        let old = definitions(create).into_iter().find(|definition| has_name(definition));
         let old = old.ok_or_else(|| refused(&format!("no such column: {}", self.column)))?;
         let has = |definition: &str, word: &str| tokens(definition).any(|it| is(Some(it), word));
         if has(old, "UNIQUE") != has(self.definition, "UNIQUE") {
@@ -143,18 +149,40 @@ impl<'a> Change<'a> {
     /// Returns the statements to run, in one transaction and with foreign keys off. `described` is
     /// the answer to [`DESCRIBE`] in that transaction.
     pub fn statements(&self, described: Option<&str>) -> Result<Vec<String>, DatabaseError> {
-        let described =
-            described.ok_or_else(|| refused(&format!("no such table: {}", self.table)))?;
-        let table: Table =
-            serde_json::from_str(described).map_err(|error| refused(&error.to_string()))?;
+        let table = Table::parse(&self.table, described)?;
         let create = self.changed(&table.create)?;
-        if table.temporary.is_some() {
+        let Some(changed) = table.column(&self.column) else {
+            return Err(refused(&format!("no such column: {}", self.column)));
+        };
+
+        // The type of a key's only column decides whether it is the rowid.
+        let is_whole_key = changed.pk == 1 && table.columns.iter().all(|column| column.pk <= 1);
+        if is_whole_key || changed.hidden != 0 {
+            return Err(needs_rebuild("a primary key or generated column"));
+        }
+        table.rebuild(create)
+    }
+}
+
+impl Table {
+    pub fn parse(name: &str, described: Option<&str>) -> Result<Table, DatabaseError> {
+        let described = described.ok_or_else(|| refused(&format!("no such table: {name}")))?;
+        serde_json::from_str(described).map_err(|error| refused(&error.to_string()))
+    }
+
+    fn column(&self, name: &str) -> Option<&Column> {
+        self.columns.iter().find(|column| column.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the statements that make the table again by `create`, which has the same columns.
+    pub fn rebuild(self, create: String) -> Result<Vec<String>, DatabaseError> {
+        if self.temporary.is_some() {
             return Err(refused(
                 "a temporary table or trigger has this table's name: drop it first",
             ));
         }
-        let columns = self.stored_columns(&table)?;
-        let target = format!("main.{}", quoted(&table.name));
+        let columns = self.stored_columns();
+        let target = format!("main.{}", quoted(&self.name));
 
         // The plus sign removes the column's affinity, so the copy converts no value.
         let values: Vec<_> =
@@ -164,7 +192,7 @@ impl<'a> Change<'a> {
 
         // DROP TABLE would delete the table's counter, so that waits under another name.
         let has_counter = tokens(&create).any(|token| is(Some(token), "AUTOINCREMENT"));
-        let name = table.name.replace('\'', "''");
+        let name = self.name.replace('\'', "''");
         let rename_counter = |old: &str, new: &str| {
             format!("UPDATE main.sqlite_sequence SET name = '{new}' WHERE name = '{old}'")
         };
@@ -176,28 +204,17 @@ impl<'a> Change<'a> {
         let columns = columns.join(", ");
         all.push(format!("INSERT OR ABORT INTO {target}({columns}) SELECT * FROM {COPY}"));
         all.push(format!("DROP TABLE {COPY}"));
-        all.extend(table.dependents);
+        all.extend(self.dependents);
         Ok(all)
     }
 
     /// Returns the quoted names of the columns to copy, with the rowid.
-    fn stored_columns(&self, table: &Table) -> Result<Vec<String>, DatabaseError> {
-        let all = &table.columns;
-        let find = |name: &str| all.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-        let Some(changed) = find(&self.column) else {
-            return Err(refused(&format!("no such column: {}", self.column)));
-        };
-
-        // The type of a key's only column decides whether it is the rowid.
-        let is_whole_key = changed.pk == 1 && all.iter().all(|column| column.pk <= 1);
-        if is_whole_key || changed.hidden != 0 {
-            return Err(needs_rebuild("a primary key or generated column"));
-        }
-
-        let rowid = ["rowid", "_rowid_", "oid"].into_iter().find(|name| find(name).is_none());
-        let stored =
-            all.iter().filter(|column| column.hidden == 0).map(|column| quoted(&column.name));
-        Ok(rowid.filter(|_| table.has_rowid).map(str::to_owned).into_iter().chain(stored).collect())
+    fn stored_columns(&self) -> Vec<String> {
+        let rowid =
+            ["rowid", "_rowid_", "oid"].into_iter().find(|name| self.column(name).is_none());
+        let stored = self.columns.iter().filter(|column| column.hidden == 0);
+        let stored = stored.map(|column| quoted(&column.name));
+        rowid.filter(|_| self.has_rowid).map(str::to_owned).into_iter().chain(stored).collect()
     }
 }
 

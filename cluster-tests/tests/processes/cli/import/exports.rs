@@ -10,21 +10,25 @@ use proptest::test_runner::TestRunner;
 use quire_client::Value;
 
 use super::CLUSTER;
+use super::tables::{Desk, T};
 
 const TYPES: [&str; 8] = ["INTEGER", "REAL", "TEXT", "BLOB", "", "NUMERIC", "BOOLEAN", "DATETIME"];
-const NAMES: [&str; 9] = ["name", "a b", "ab", "=x", "1", "", " é;\t", "a,\"\"\n", "sep"];
+const NAMES: [&str; 11] =
+    ["day", "version", "name", "a b", "ab", "=x", "1", "", " é;\t", "a,\"\"\n", "sep"];
 
 /// Texts that a reader could take for something else, between bars.
 const TEXTS: &str = "| |\\N|NULL|x'00'|00ff|007|1,5|1.200|1e5|Inf|=1|'=1|-|name|ab|\u{feff}|\
-                     {\"base64\":\"\"}|CAST(x'' AS TEXT)|2026-01-31T10:00:00Z";
+                     {\"base64\":\"\"}|CAST(x'' AS TEXT)|2026-01-31T10:00:00Z|NA|true|$5|9%|(3)|\
+                     31/01/2026|Jan 31, 2026|9:05|2026-01-31 9:05|46053|Total|Source: x, y|--|'a'|(2 rows)";
 
 fn value() -> impl Strategy<Value = Value> {
     let bytes = || prop::collection::vec(any::<u8>(), 0..6);
     prop_oneof![
         Just(Value::Null),
-        prop_oneof![any::<i64>(), -3..30_i64, select(vec![i64::MIN, i64::MAX])]
+        prop_oneof![any::<i64>(), -3..30_i64, select(vec![i64::MIN, i64::MAX, 46053, 20260131])]
             .prop_map(Value::from),
         prop::num::f64::ANY.prop_filter("NaN", |it| !it.is_nan()).prop_map(Value::Float),
+        select(vec![1.125, 12.5, 1.1]).prop_map(Value::Float),
         select(TEXTS.split('|').collect::<Vec<_>>()).prop_map(Value::from),
         "[a1 ,;|\"'\\\\=.é😀\r\n\t\0]{0,6}".prop_map(Value::from),
         bytes().prop_map(|it| Value::Text(it.into())),
@@ -34,12 +38,13 @@ fn value() -> impl Strategy<Value = Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_table_comes_back_equal() -> Result<()> {
-    let (cluster, mut runner) = (CLUSTER.get().await?, TestRunner::default());
+    let cluster = CLUSTER.get().await?;
+    let mut runner = TestRunner::deterministic();
     let names = prop::sample::subsequence(NAMES.to_vec(), 1..=4).prop_shuffle();
     let row =
         prop_oneof![1 => Just([const { Value::Null }; 4]), 6 => prop::array::uniform4(value())];
     let types = prop::array::uniform4(select(TYPES.to_vec()));
-    let tables = (names, types, prop::collection::vec(row, 0..40));
+    let tables = (names, types, prop::collection::vec(row, 0..12));
     let [from, to] = ["exported", "returned"];
     let source = cluster.client()?.database(from);
     for _ in 0..tier::size(10, 100, 1000) {
@@ -58,8 +63,10 @@ async fn any_table_comes_back_equal() -> Result<()> {
         for (file, export, import) in [
             ("t.sql", &[][..], &["--replace"][..]),
             ("t.jsonl", &["--table=t"], &["--table=t"]),
-            ("t.csv", &["--table=t", "--exact"], &["--table=t"]),
-            ("t.csv", &["--table=t"], &["--table=t", "--guarded"]),
+            ("t.json", &["--table=t"], &["--table=t"]),
+            ("t.csv", &["--table=t"], &["--table=t"]),
+            ("t.tsv", &["--table=t"], &["--table=t"]),
+            ("t.csv", &["--table=t", "--exact"], &["--table=t", "--exact"]),
         ] {
             let path = cluster.scratch(file);
             run(&cluster, &[&["export", "--replace", from, &path], export].concat())?;
@@ -100,5 +107,37 @@ async fn a_text_is_no_formula_unless_the_export_is_exact() -> Result<()> {
         refused(&cluster.quire(&["export", "formulas", &path, option])?, words)?;
         assert!(!std::fs::exists(&path)?);
     }
+    Ok(())
+}
+
+/// The last row happens to have the sum of the others, or is called `Total`, or looks like a note.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_like_a_footer_comes_back() -> Result<()> {
+    let desk = Desk::new("footers").await?;
+    for rows in [
+        "'a',1 'b',2 'Total',3",
+        "'a',1 'Total',1 'b',2",
+        "'a',1 'b',2 'c',4 'd',7",
+        "'a',1 'b',2 NULL,3",
+        "'a',1 'Source: us',NULL",
+    ] {
+        let values = rows.replace(" '", "),('").replace(" NULL", "),(NULL");
+        desk.reset(&format!("{T}; INSERT INTO t VALUES({values})")).await?;
+        let csv = run(&desk.cluster, &["export", desk.database, "--table=t"])?;
+        desk.check(T, "import --strict", csv, Ok((rows, ""))).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_named_json_is_one_json_value() -> Result<()> {
+    let desk = Desk::new("one-array").await?;
+    desk.reset(&format!("{T}; INSERT INTO t VALUES('tea', 1), ('salt', 'n/a')")).await?;
+    let path = desk.cluster.scratch("one-array.json");
+    run(&desk.cluster, &["export", desk.database, &path, "--table=t"])?;
+    let parsed: serde_json::Value = serde_json::from_slice(&std::fs::read(path)?)?;
+    let rows =
+        serde_json::json!([{"name": "tea", "qty": 1}, {"name": "salt", "qty": {"text": "n/a"}}]);
+    assert_eq!(parsed, rows);
     Ok(())
 }

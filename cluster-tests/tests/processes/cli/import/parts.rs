@@ -110,7 +110,7 @@ async fn only_the_right_place_in_the_same_file_is_resumed() -> Result<()> {
     }
     let shorter = b"n\n2\n3\n4\n5\n6\n7\n";
     refused_at_last(&desk.load("import --resume 4", shorter)?, "begins with other values")?;
-    refused_at_last(&desk.load("import --strict", shorter)?, "--strict allows no warning")?;
+    refused_at_last(&desk.load("import", shorter)?, "has not finished")?;
 
     load(&desk, "import --strict --resume 4", CORRECTED)?;
     refused_at_last(&desk.load("import --resume 4", CORRECTED)?, "no unfinished import")?;
@@ -130,7 +130,7 @@ async fn an_import_whose_rows_are_gone_begins_again() -> Result<()> {
     ] {
         stop(&desk).await?;
         run(&desk.cluster, &["sql", "restarted", delete])?;
-        refused_at_last(&desk.load("import --strict --resume 4", CORRECTED)?, "nothing was")?;
+        refused_at_last(&desk.load("import --resume 4", CORRECTED)?, "nothing was")?;
         load(&desk, command, CORRECTED)?;
         assert_eq!(integer(&desk.cluster, "restarted", SUM).await?, sum);
         assert_eq!(integer(&desk.cluster, "restarted", TABLES).await?, 0);

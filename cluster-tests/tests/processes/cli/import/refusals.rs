@@ -22,8 +22,7 @@ async fn a_refusal_of_csv_names_the_option_that_loads_it() -> Result<()> {
     let strict = "CREATE TABLE t(name TEXT, qty INTEGER) STRICT";
     for (schema, text, options, rows) in [
         (NEW, "name,qty\ntea\nsalt,2\n", "--pad", "'tea',NULL 'salt',2"),
-        (NEW, "name,qty\ntea,1\nsalt,2\n\nSource: us\n\nMay\n\n", "--skip-last 3", CLEAN),
-        (NEW, "a,b,A\n1,2,3\n", "--number-names", "1,2,3"),
+        (NEW, "name,qty\ntea,1\nsalt,2\nMay\n", "--skip-last 1", CLEAN),
         (NEW, "name,qty\n'a, b',1\nc,2\n", "--quote '", "'a, b',1 'c',2"),
         (NEW, "name,qty\n\"a \\\"b\\\"\",1\n", "--escapes", "'a \"b\"',1"),
         (NEW, "name,qty\ntea\",1\n\"a,b\",2\n", "--stray-quotes", "'tea\"',1 'a,b',2"),
@@ -31,12 +30,15 @@ async fn a_refusal_of_csv_names_the_option_that_loads_it() -> Result<()> {
         (NEW, "price\n1,5\n", "--separator tab --decimal comma", "1.5"),
         (NEW, "<html>\n<p>\n", "--format csv", "'<p>'"),
         (keyed, "tea,1\nsalt,2\n", "--columns name,qty", "1,'tea',1 2,'salt',2"),
-        (strict, "name,qty\ntea,NA\n", "--null NA", "'tea',NULL"),
+        (strict, "name,qty\ntea,tbd\n", "--null-in qty=tbd", "'tea',NULL"),
     ] {
         follow(&desk, schema, text, options, rows).await?;
     }
-    let notes = "name,qty\ntea,1\nsalt,2\n\nSource: us\n\nMay\n\n";
-    desk.check(T, ".import", notes, Err("--skip-last 3 ")).await
+
+    // If most rows are short, they are no notes below the table.
+    let said = desk.load("import", b"a,b,c\n1,2,3\n4,5\n6,7\n8,9\n")?.stderr;
+    ensure!(!String::from_utf8(said)?.contains("--skip-last"));
+    Ok(())
 }
 
 /// Many programs end each row of data with a separator, but not the header. Others do the opposite.
@@ -45,7 +47,7 @@ async fn spare_separators_at_the_end_of_rows_are_dropped() -> Result<()> {
     let desk = Desk::new("spare").await?;
     for text in ["name;qty\ntea;1;\nsalt;2;\n", "name,qty,\ntea,1\nsalt,2\n"] {
         for (schema, command) in [(NEW, "import --strict"), (T, ".import --strict")] {
-            desk.check(schema, command, text, Ok((CLEAN, "empty fields"))).await?;
+            desk.check(schema, command, text, Ok((CLEAN, ""))).await?;
         }
     }
     let words = "name,city\nann,rome,,\nbob,oslo,,\n";
@@ -55,17 +57,9 @@ async fn spare_separators_at_the_end_of_rows_are_dropped() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_of_json_names_the_option_that_loads_it() -> Result<()> {
     let desk = Desk::new("followed-json").await?;
-    let nan = r#"{"a":NaN,"b":-Infinity,"c":"\"NaN"}"#;
     for (schema, text, options, rows) in [
-        (NEW, nan, "--allow-nan", "NULL,-9.0e+999,'\"NaN'"),
         (T, "[[\"tea\",1],\n[\"salt\",2]]", "--columns name,qty", CLEAN),
         (NEW, "[[\"name\",\"qty\"],[\"tea\",1],[\"salt\",2]]", "--header", CLEAN),
-        (
-            T,
-            r#"{"page":1,"data":[{"name":"tea","qty":1}]}"#,
-            "--rows-in data --ignore page",
-            "'tea',1",
-        ),
     ] {
         follow(&desk, schema, text, options, rows).await?;
     }
@@ -187,6 +181,30 @@ async fn a_table_leaves_as_tsv_or_as_an_array() -> Result<()> {
         run(&cluster, &["sql", "shapes", "DELETE FROM back"])?;
         run(&cluster, &["import", "--strict", "shapes", &path, "--table=back"])?;
         assert_eq!(export("jsonl", "back")?, export("jsonl", "t")?);
+    }
+    Ok(())
+}
+
+/// A file with a vector index of libSQL is not damaged. Its refusal names the index to drop.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vector_index_of_libsql_must_be_dropped_first() -> Result<()> {
+    let desk = Desk::new("native-index").await?;
+    let path = desk.cluster.scratch("native-index.db");
+    rusqlite::Connection::open(&path)?.execute_batch(
+        "CREATE TABLE t(v F32_BLOB(2)); CREATE INDEX near ON t(abs(v)); \
+         PRAGMA writable_schema = ON; \
+         UPDATE sqlite_schema SET sql = replace(sql, 'abs', 'libsql_vector_idx')",
+    )?;
+    refused(&desk.cluster.quire(&["import", "of-libsql", &path])?, "(near): drop them")
+}
+
+/// `--ignore T` means the temperature. It must not leave out the time `t` with it.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ignored_name_takes_no_other_column_along() -> Result<()> {
+    let desk = Desk::new("ignored-twins").await?;
+    for text in ["id,t,T\n1,5,273\n", r#"{"id":1,"t":5,"T":273}"#] {
+        desk.check(NEW, "import --ignore T", text, Err("differ only in letter case")).await?;
+        desk.check(NEW, "import --ignore T --ignore t", text, Ok(("1", ""))).await?;
     }
     Ok(())
 }

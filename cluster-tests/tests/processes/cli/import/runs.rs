@@ -28,7 +28,7 @@ async fn exists(cluster: &Cluster, database: &str) -> Result<bool> {
 }
 
 /// A user tries a file first. The dry run shows the values as they would be stored, and each
-/// warning and refusal of the real run. Nothing changes.
+/// note and refusal of the real run. Nothing changes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_of_rows_shows_all_and_stores_nothing() -> Result<()> {
     let desk = Desk::new("tried").await?;
@@ -37,12 +37,11 @@ async fn a_dry_run_of_rows_shows_all_and_stores_nothing() -> Result<()> {
     run(cluster, &["sql", "tried", tree])?;
     let before = state(cluster, "tried").await?;
 
-    let late = format!("id;up\n{}099;\n", (1..9).map(|id| format!("{id};1\n")).collect::<String>());
+    let late = format!("id;up\n{}9;NA\n", (1..9).map(|id| format!("{id};1\n")).collect::<String>());
     for command in ["import --dry-run", ".import --empty-as-null --dry-run"] {
-        let words = ["separator ';'", "│ 5  ┆ 1  │", "first in line 10: \"099\"", "would"];
+        let words = ["separator ';'", "│ 5  ┆ 1  │", "\"NA\" as NULL", "would"];
         shows(&desk.load(command, late.as_bytes())?, &words)?;
-        let strict = desk.load(&format!("{command} --strict"), late.as_bytes())?;
-        refused_at_last(&strict, "--strict allows no warning")?;
+        refused_at_last(&desk.load(command, b"id,up\n1,1\n099,1\n")?, "line 3: \"099\"")?;
         refused_at_last(&desk.load(command, b"id,up\n1,1\n1,1\n")?, "line 3: UNIQUE")?;
         refused_at_last(&desk.load(command, b"id,up\n1,2\n2,7\n")?, "line 3: FOREIGN KEY")?;
     }
@@ -50,11 +49,11 @@ async fn a_dry_run_of_rows_shows_all_and_stores_nothing() -> Result<()> {
     assert_eq!(state(cluster, "tried").await?, before);
 
     let path = cluster.scratch("tried.csv");
-    fs::write(&path, "zip,a\n007,NULL\n")?;
+    fs::write(&path, "Sites\n\nzip,a\n007,NULL\n")?;
     let import =
         |database, option| cluster.quire(&["import", database, &path, "--table=u", option]);
     for database in ["tried", "never-tried"] {
-        shows(&import(database, "--dry-run")?, &["new table u(zip TEXT", "'007'", "warning"])?;
+        shows(&import(database, "--dry-run")?, &["new table u(zip TEXT", "'007'", "as a title"])?;
         refused_at_last(&import(database, "--strict")?, "nothing was imported")?;
     }
     assert_eq!(state(cluster, "tried").await?, before);
@@ -74,7 +73,7 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
         let new = cluster.quire(&["import", "--dry-run", "--strict", "never-whole", &path])?;
         shows(&new, &["table t: 1000 rows", "│ 1 ┆ '000", "would import"])?;
         let replace = cluster.quire(&["import", "--dry-run", "--replace", "tried-whole", &path])?;
-        shows(&replace, &["would replace", "warning: --replace removes tables", "(other)"])?;
+        shows(&replace, &["would replace", "note: --replace removes tables", "(other)"])?;
         refused_at_last(&cluster.quire(&["import", "--dry-run", "tried-whole", &path])?, "exists")?;
     }
     assert_eq!(state(&cluster, "tried-whole").await?, before);
@@ -83,7 +82,7 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
 }
 
 /// A program has its file open, with commits in the `-wal`. A pipe brings only the older rows, so
-/// the import must warn.
+/// the import must refuse it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
     let cluster = CLUSTER.get().await?;
@@ -99,13 +98,13 @@ async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
         anyhow::Ok(child.wait_with_output()?)
     };
 
-    refused_at_last(&piped("--strict")?, "nothing was changed")?;
+    refused_at_last(&piped("--replace")?, "the file is in WAL mode")?;
     ensure!(!exists(&cluster, "piped").await?);
-    shows(&piped("--replace")?, &["warning: the file is in WAL mode", "by its path"])?;
+    shows(&piped("--accept=wal")?, &["imported"])?;
 
     let link = cluster.scratch("linked.db");
     std::fs::hard_link(&path, &link)?;
-    let linked = cluster.quire(&["import", "--strict", "--replace", "piped", &link])?;
+    let linked = cluster.quire(&["import", "--replace", "piped", &link])?;
     refused_at_last(&linked, "nothing was changed")?;
     run(&cluster, &["import", "--strict", "--replace", "piped", &path])?;
     assert_eq!(integer(&cluster, "piped", SUM).await?, 1005);
@@ -142,7 +141,7 @@ async fn an_import_in_parts_can_be_resumed() -> Result<()> {
     shows(&desk.load(&format!("{parts} --resume 4"), b"n\n1\n2\n3\n4\n5\n6\n7\n")?, &["3 rows"])?;
     assert_eq!(integer(&desk.cluster, "parts", SUM).await?, 28);
 
-    // A warning about the last part comes before the first commit.
+    // A refusal of the last part comes before the first commit.
     let strict = format!("{parts} --strict");
     desk.check(T, &strict, "name,qty\na,1\nb,2\nc,007\n", Err("nothing was imported")).await?;
     desk.check(NEW, &strict, "n\n1\n2\n3\n4\n", Ok(("1 2 3 4", ""))).await

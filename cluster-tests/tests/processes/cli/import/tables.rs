@@ -49,11 +49,44 @@ impl Desk {
         text: impl AsRef<[u8]>,
         expected: Expected<'_>,
     ) -> Result<()> {
+        self.reset(schema).await?;
+        self.add(command, text, expected).await.with_context(|| schema.to_owned())
+    }
+
+    pub async fn reset(&self, schema: &str) -> Result<()> {
         let database = self.cluster.client()?.database(self.database);
         database.execute(&format!("DROP TABLE IF EXISTS t; {schema}"), ()).await?;
+        Ok(())
+    }
+
+    /// Checks that a file is refused with `cause`, and that each option which the refusal names
+    /// gives its rows. `command` has no blanks in its options.
+    pub async fn doubt(
+        &self,
+        schema: &str,
+        command: &str,
+        text: &str,
+        cause: &str,
+        ways: &[(&str, &str)],
+    ) -> Result<()> {
+        self.check(schema, command, text, Err(cause)).await?;
+        for (option, rows) in ways {
+            self.check(schema, command, text, Err(option)).await?;
+            self.add(&format!("{command} {option}"), text, Ok((rows, ""))).await?;
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::check`], for the table as it is.
+    pub async fn add(
+        &self,
+        command: &str,
+        text: impl AsRef<[u8]>,
+        expected: Expected<'_>,
+    ) -> Result<()> {
         let before = state(&self.cluster, self.database).await?;
         let output = self.load(command, text.as_ref())?;
-        let case = format!("{schema}; {command} {:.200}", text.as_ref().escape_ascii().to_string());
+        let case = format!("{command} {:.200}", text.as_ref().escape_ascii().to_string());
         let (rows, words) = match expected {
             Ok(expected) => expected,
             Err(words) => {
@@ -64,13 +97,19 @@ impl Desk {
         };
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success() && said.contains(words), "{case}: {said}");
-        ensure!(words.contains("warning") || !said.contains("warning"), "{case}: {said}");
+        ensure!(!said.contains("warning"), "{case}: {said}");
+        let found = self.rows().await?;
+        ensure!(found == rows, "{case}: {found}");
+        Ok(())
+    }
+
+    pub async fn rows(&self) -> Result<String> {
+        let database = self.cluster.client()?.database(self.database);
         let names = "SELECT format('quote(\"%w\")', name) FROM pragma_table_info('t')";
         let names: Vec<String> = database.query_as(names, ()).await?;
         let select = format!("SELECT {} FROM t ORDER BY rowid", names.join("||','||"));
         let found: Vec<String> = database.query_as(&select, ()).await?;
-        ensure!(found.join(" ") == rows, "{case}: {found:?}");
-        Ok(())
+        Ok(found.join(" "))
     }
 }
 
@@ -94,10 +133,10 @@ async fn a_file_gives_the_rows_of_its_clean_twin() -> Result<()> {
         ("\nname,qty\n\ntea,1\n  \nsalt,2\n\n", "header in line 2"),
         ("name,qty\ntea,1\nsalt,2\n,\n,\n", "empty rows were skipped (2, first in line 4)"),
         (",name,qty,\n,tea,1,\n,salt,2,\n", ""),
-        ("Stock,\nname,qty\ntea,1\nsalt,2\n", "warning: lines above the header were skipped"),
-        ("Stock, May\n# all shops\n\nname;qty\ntea;1\nsalt;2\n", "warning: lines above the header"),
-        ("name,qty\ntea,1\n\u{feff}name,qty\nsalt,2\n", "warning: repeated headers"),
-        ("name,qty\ntea,1\nNAME,Qty\nsalt,2\n", "warning: repeated headers"),
+        ("Stock,\nname,qty\ntea,1\nsalt,2\n", "note: lines above the header were skipped"),
+        ("Stock, May\n# all shops\n\nname;qty\ntea;1\nsalt;2\n", "note: lines above the header"),
+        ("name,qty\ntea,1\n\u{feff}name,qty\nsalt,2\n", "note: repeated headers"),
+        ("name,qty\ntea,1\nNAME,Qty\nsalt,2\n", "note: repeated headers"),
     ];
     let wide = (utf16("name\tqty\r\ntea\t1\r\nsalt\t2\r\n"), "UTF-16LE");
     for (text, words) in forms.map(|(text, words)| (text.into(), words)).into_iter().chain([wide]) {
@@ -123,19 +162,18 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
     let many = format!("name,qty\n\n{many}");
     let tree: String = (1..=2100).map(|id| format!("{id},2100\n")).collect();
     let tree_rows = tree.trim().replace('\n', " ");
-    let stays = "warning: column qty: values stayed text in a number column (1, first in line 2";
     let cases = [
         (T, "", "qty, name\n1,tea\n2,salt\n", Ok((CLEAN, ""))),
         (T, "", "tea,1\nsalt,2\n", Ok((CLEAN, "no header"))),
         (T, "", "a;b,1\nc;d,2\n", Ok(("'a;b',1 'c;d',2", ""))),
         (T, "", "a;b,c\nd;e,f\n", Err("name it with --separator")),
         (T, " --separator :", "tea:1\nsalt:2\n", Ok((CLEAN, ""))),
-        (REAL, "", "tea;1,5\nsalt;2,5\n", Ok(("'tea',1.5 'salt',2.5", "decimal commas"))),
-        (REAL, "", "tea;1.200\nsalt;2 000,5\n", Ok(("'tea',1200.0 'salt',2000.5", "commas"))),
-        (T, "", "tea;1.200\n", Err("\"1.200\" in line 1 is unclear")),
-        (T, "", THOUSANDS, Ok(("'tea','1,200' 'salt',2", stays))),
+        (REAL, "", "tea;1,5\nsalt;2,5\n", Ok(("'tea',1.5 'salt',2.5", "decimal comma"))),
+        (REAL, "", "tea;1.200\nsalt;2 000,5\n", Ok(("'tea',1200.0 'salt',2000.5", "comma"))),
+        (T, "", "tea;1.200\n", Err("mark is unclear (line 1: \"1.200\")")),
+        (T, "", THOUSANDS, Ok(("'tea',1200 'salt',2", "formatted numbers"))),
         (T, " --decimal point", THOUSANDS, Ok(("'tea',1200 'salt',2", ""))),
-        (T, "", "007,007\n", Ok(("'007',7", "warning: column qty: numbers lost leading zeros"))),
+        (T, "", "007,007\n", Err("column qty: a number would lose digits")),
         (T, " --null NA", "name,qty\ntea,NA\n", Ok(("'tea',NULL", ""))),
         (T, "", "name,quantity\ntea,1\nsalt,2\n", Err("line 1 has \"quantity\"")),
         (T, "", "item,amount\ntea,1\nsalt,2\n", Err("--header or --no-header")),
@@ -147,17 +185,17 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
         (T, " --skip 1", "Exported,2026-01-31\r\nname,qty\r\ntea,1\r\nsalt,2", Ok((CLEAN, ""))),
         (T, "", "name,qty\n\"tea,1\nsalt,2\n\"rice\",3\n", Err("the quote in line 2 is stray")),
         (T, "", "name,qty\rtea,1\r\"salt,2\r", Err("the quote in line 3 is never closed")),
-        (T, "", "name,qty\n\"a,1\nb\",2\n", Ok(("'a,1\nb',2", "warning: quotes enclose lines"))),
+        (T, "", "name,qty\n\"a,1\nb\",2\n", Err("quotes enclose lines")),
         (T, "", "5\" nail,1\n", Ok(("'5\" nail',1", ""))),
         (T, " --no-quotes", "\"tea,1\n", Ok(("'\"tea',1", ""))),
         (T, "", "name;qty\n\n\"a\nb\";1\nsalt\n", Err("line 5 has 1 column (separator ';')")),
         (T, "", "name,qty\ntea,1,2\nsalt,2,3\n", Err("line 2 has 3 columns")),
-        (T, "", "tea,1\nTotal,1\n", Ok(("'tea',1 'Total',1", "warning: a last row"))),
+        (T, "", "tea,1\nTotal,1\n", Ok(("'tea',1", "the row of totals was skipped"))),
         (KEYED, "", "name,qty\ntea,1\nsalt,2\n", Ok(("1,'tea',1 2,'salt',2", ""))),
         (T, "", "tea,\nsalt,\nname,qty\nrice,3\n", Err("may be a title")),
         (T, "", "name,qty %\ntea,1\n", Err("line 1 has \"qty %\"")),
-        (SKIPS, "", "a,b\n1,\n1,x\n", Ok(("1.0,''", "warning: ON CONFLICT IGNORE"))),
-        (SKIPS, "", "9007199254740993,x", Ok(("9007199254740992.0,'x'", "warning: column a"))),
+        (SKIPS, "", "a,b\n1,\n1,x\n", Ok(("1.0,''", "note: ON CONFLICT IGNORE"))),
+        (SKIPS, "", "9007199254740993,x", Err("column a: a number would lose digits")),
         (KEYED, "", &many, Err("line 2053: UNIQUE constraint failed")),
         (FAILS, "", &many, Err("line 2053: UNIQUE constraint failed")),
         (ENDS, "", &many, Err("UNIQUE constraint failed")),
@@ -180,31 +218,28 @@ async fn a_new_table_gets_types_that_lose_nothing() -> Result<()> {
     let desk = Desk::new("types").await?;
     let late = format!("zip\n{}01\n", "1\n".repeat(500));
     let late_rows = "'1' ".repeat(500) + "'01'";
-    let borrowed = "warning: column b: numbers were read with the decimal comma of another column \
-                    (1, first in line 2: \"1.200 as 1200\")";
     let codes = "a,b,c,d\n007,+49,12E3,12345678901234567890\n";
     for (text, expected) in [
         ("a,b,c\n1,1,x\n,2.5,\"\"\n", Ok(("1,1.0,'x' NULL,2.5,''", "a INTEGER, b REAL, c TEXT"))),
         (codes, Ok(("'007','+49','12E3','12345678901234567890'", ""))),
         (&late, Ok((&late_rows, "zip TEXT"))),
         ("a\n9007199254740993\n0.5\n", Ok(("9007199254740993 0.5", "a NUMERIC"))),
-        ("a;b;c\n1,5;1.200;x,y\n", Ok(("1.5,1200,'x,y'", borrowed))),
+        (
+            "a;b;c\n1,5;1.200;x,y\n",
+            Ok(("1.5,1200,'x,y'", "columns a, b: numbers with a decimal comma")),
+        ),
         ("Customers,May 2026,\nname,city,land\nann,rome,it\n", Err("may be a title")),
         ("name,qty\ntea,1\nqty,name\n2,salt\n", Err("line 3 repeats the header in another order")),
-        ("a\n1\nn/a\n", Ok(("'1' 'n/a'", "warning: column a: the type is TEXT"))),
-        ("a\n31/01/2026\n", Ok(("'31/01/2026'", "warning: column a: dates stayed"))),
-        ("a,b\n x,1\n", Ok(("' x',1", "note: column a: values kept the blanks"))),
         ("tea,1\nsalt,2\n", Ok((CLEAN, "no header, new table t(c1 TEXT, c2 INTEGER)"))),
         ("country,2025\nPeru,2\n", Err("--header or --no-header")),
         ("name\nDoe, Jane\nRoe, Ann\n", Err("may be a title")),
         ("name,qty\ntea,1\n\nid,x,y\n1,2,3\n4,5,6\n", Err("may be a title")),
         ("# made today\n# by hand\nname\ntea\n", Err("--skip 2")),
         ("Report\n\nname\ntea\n", Err("--skip 2")),
-        ("ids\tprice\n1,2\t1.125\n", Err("\"1.125\" in line 2 is unclear")),
         (",0\na,1\n", Err("--header or --no-header")),
         (",name\nx,tea\n", Ok(("'x','tea'", "t(c1 TEXT, name TEXT)"))),
         ("a,b\n12e3,1e-400\n", Ok(("'12e3','1e-400'", ""))),
-        ("a,A\n1,2\n", Err("names the column A twice")),
+        ("a,A\n1,2\n", Ok(("1,2", "t(a INTEGER, A_2 INTEGER)"))),
         ("a,b\ntea\",1\n", Err("line 2 has a stray quote")),
         ("\n\n", Err("the file is empty")),
         ("PK\x03\x04", Err("a workbook")),
@@ -237,7 +272,7 @@ async fn the_shells_csv_comes_back() -> Result<()> {
         let select = format!("{fill}; SELECT * FROM t");
         let csv = run(&desk.cluster, &["sql", "--mode", "csv", "back", &select])?;
         // In a single column, NULL is an empty line, which has a second reading.
-        let words = if columns.contains(',') { "" } else { "warning: empty lines" };
+        let words = if columns.contains(',') { "" } else { "note: empty lines" };
         for command in ["import", ".import --empty-as-null"] {
             desk.check(&schema, command, &csv, Ok((rows, words))).await?;
         }
@@ -249,9 +284,8 @@ async fn the_shells_csv_comes_back() -> Result<()> {
 async fn the_dot_command_keeps_the_rules_of_sqlite3() -> Result<()> {
     let desk = Desk::new("dot").await?;
     let (any, blob) = ("CREATE TABLE t(a, b)", "CREATE TABLE t(b BLOB)");
-    desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", "warning: column b")))
-        .await?;
-    desk.check(blob, ".import", "b\n00ff\n", Ok(("'00ff'", "warning: column b"))).await?;
+    desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", ""))).await?;
+    desk.check(blob, ".import", "b\n00ff\n", Ok(("'00ff'", ""))).await?;
     desk.check(NEW, ".import", "tea,1\nsalt,2\n", Ok(("'salt','2'", "(tea TEXT, 1 TEXT)"))).await?;
     desk.check(T, ".separator :\n.import", "tea:1\nsalt:2\n", Ok((CLEAN, ""))).await?;
     desk.check(T, ".import --skip 1", "\n\"a\nb\",c\ntea,1\nsalt,2\n", Ok((CLEAN, ""))).await?;
@@ -276,13 +310,9 @@ async fn json_is_read_as_lines_or_as_an_array() -> Result<()> {
     for (schema, text, expected) in [
         (defaults, r#"{"b":1} {"a":null} {"a":true}"#, Ok(("'x',1 NULL,NULL 1,NULL", ""))),
         (defaults, "[{\"b\":1},\n\n{\"b\":9}]", Err("line 3: CHECK constraint failed")),
-        (
-            NEW,
-            r#"{"a": {"z": [1.50, "\" "]}}"#,
-            Ok((r#"'{"z":[1.50,"\" "]}'"#, "warning: column a")),
-        ),
+        (NEW, r#"{"id": 1, "a": {"z": [1.50, "\" "]}}"#, Ok((r#"1,'{"z":[1.50,"\" "]}'"#, ""))),
         (NEW, r#"{"a":18446744073709551617}"#, Ok(("'18446744073709551617'", ""))),
-        (NEW, r#"{"a":[{"b":1}]}"#, Ok((r#"'[{"b":1}]'"#, "warning: column a: nested objects"))),
+        (NEW, r#"{"a":[{"b":1}]}"#, Ok(("1", "rows in \"a\""))),
         (NEW, r#"{"a":1,"a":2}"#, Err("line 1: the row names the column a twice")),
         (NEW, "[[1,2]]", Err("an object for each row")),
         (T, "{\"qty\":1}\n{\"colour\":1}", Err("line 2: the row has the key \"colour\"")),

@@ -2,6 +2,10 @@
 
 use std::collections::HashMap;
 
+use serde::{Deserialize, Serialize};
+
+use super::values::numbers::Decimal;
+
 /// SQLite's limit.
 pub(super) const COLUMNS_MAX: usize = 2000;
 
@@ -16,14 +20,38 @@ pub enum Kind {
     Any,
 }
 
+/// The first value of a column in the table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Sample {
+    #[default]
+    Missing,
+    Number,
+    /// A text that SQLite's functions read as a date or a time.
+    Date,
+    Text,
+}
+
+/// How the files have written a column's values, as far as the stored values no longer show it.
+/// It stands in a comment in the column's definition, so that the next file is read alike.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Spelling {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unit: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub decimal: Option<Decimal>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date_format: Option<String>,
+}
+
 #[derive(Clone, Debug)]
 pub struct Column {
     pub name: String,
     pub declared: String,
     pub kind: Kind,
-    /// True when the type or the name suggests dates.
+    /// True for a type such as DATE or TIMESTAMP.
     pub is_date: bool,
-    /// True when SQLite turns integers into floats.
+    /// True for a type such as REAL or DOUBLE.
     pub is_real: bool,
     pub is_integer: bool,
     pub is_boolean: bool,
@@ -34,6 +62,12 @@ pub struct Column {
     pub is_searched: bool,
     /// SQL of the default value.
     pub default: Option<String>,
+    /// True until a file has values for the column, which then choose its type.
+    pub awaits_type: bool,
+    /// True when the definition has only a name and a type, so that an import may change the type.
+    pub is_bare: bool,
+    pub sample: Sample,
+    pub spelling: Spelling,
 }
 
 impl Column {
@@ -50,16 +84,11 @@ impl Column {
             _ if is_real || has(&["NUM", "DEC", "BOOL", "MONEY"]) => Kind::Number,
             _ => Kind::Loose,
         };
-        let lower = name.to_ascii_lowercase();
-        let ends_with = |ends: &[&str]| ends.iter().any(|end| lower.ends_with(end));
-        let is_named_date = ends_with(&["date", "day"])
-            && !ends_with(&["update", "candidate", "mandate", "per_day", "per day"]);
-        let is_date = has(&["DATE", "TIMESTAMP"]) || is_named_date;
         Column {
             name: name.to_owned(),
             declared: declared.to_owned(),
             kind,
-            is_date,
+            is_date: kind == Kind::Loose && has(&["DATE", "TIME"]),
             is_real,
             is_integer: has(&["INT"]),
             is_boolean: has(&["BOOL"]),
@@ -67,12 +96,41 @@ impl Column {
             may_lack_type: false,
             is_searched: false,
             default: None,
+            awaits_type: false,
+            is_bare: false,
+            sample: Sample::Missing,
+            spelling: Spelling::default(),
         }
     }
 
-    /// True when a text that reads as a number may be stored as one, with another spelling.
-    pub(super) fn takes_numbers(&self) -> bool {
-        matches!(self.kind, Kind::Number | Kind::Loose | Kind::Any) && !self.is_searched
+    /// Returns the column with another type, and all else as it is.
+    pub(super) fn with_type(&self, declared: &str) -> Column {
+        Column {
+            is_not_null: self.is_not_null,
+            default: self.default.clone(),
+            is_bare: self.is_bare,
+            ..Column::new(&self.name, declared)
+        }
+    }
+
+    /// True when SQLite itself would make a number of this text, in a type such as UUID or DATE.
+    pub(super) fn converts(&self, text: &str) -> bool {
+        self.kind == Kind::Loose && text.parse::<f64>().is_ok() && text.contains(char::is_numeric)
+    }
+
+    pub(super) fn is_named_date(&self) -> bool {
+        self.name_ends_with(&["date", "day"])
+            && !self.name_ends_with(&["update", "candidate", "mandate", "per_day", "per day"])
+    }
+
+    /// True when `1.10` is hardly an amount here, and `1.2.2020` hardly a date.
+    pub(super) fn is_named_label(&self) -> bool {
+        self.name_ends_with(&["version", "release", "chapter", "section"]) && !self.is_date
+    }
+
+    fn name_ends_with(&self, ends: &[&str]) -> bool {
+        let lower = self.name.to_ascii_lowercase();
+        ends.iter().any(|end| lower.ends_with(end))
     }
 
     /// Returns a type with the affinity of this column.
@@ -92,8 +150,7 @@ pub(super) struct Finder {
     by_name: HashMap<String, usize>,
     /// `None` if several columns have these letters.
     by_letters: HashMap<String, Option<usize>>,
-    /// The [`signs`] of each column's name.
-    signs: Vec<String>,
+    names: Vec<String>,
 }
 
 impl Finder {
@@ -105,8 +162,7 @@ impl Finder {
             by_letters.entry(letters(name)).and_modify(|found| *found = None).or_insert(Some(at));
         }
         by_letters.remove("");
-        let signs = columns.iter().map(|column| signs(&column.name)).collect();
-        Finder { by_name, by_letters, signs }
+        Finder { by_name, by_letters, names: columns.iter().map(|it| it.name.clone()).collect() }
     }
 
     pub(super) fn find(&self, name: &str) -> Option<usize> {
@@ -120,20 +176,13 @@ impl Finder {
 
     fn find_by_letters(&self, name: &str) -> Option<usize> {
         let at = (*self.by_letters.get(&letters(name))?)?;
-        let in_file = signs(name);
-        let in_table = self.signs.get(at)?;
+        let other = &self.names[at];
 
-        // `<5` is not `>5`, and `A+` is not `A-`.
-        let contradict = !in_file.is_empty() && !in_table.is_empty() && in_file != *in_table;
-        if contradict { None } else { Some(at) }
+        // `<5` is not `>5`, `A+` is not `A`, and `q1.11` is not `q11.1`.
+        let is_same =
+            telling_marks(name) == telling_marks(other) && numbers(name).eq(numbers(other));
+        is_same.then_some(at)
     }
-}
-
-/// True when [`Finder`] takes two names for one, although their punctuation may tell them apart:
-/// `A+` and `A`, or `q1.11` and `q11.1`.
-pub(super) fn may_differ(name: &str, other: &str) -> bool {
-    letters(name) == letters(other)
-        && (telling_marks(name) != telling_marks(other) || !numbers(name).eq(numbers(other)))
 }
 
 /// Returns the punctuation that does more than to join or enclose words.
@@ -160,10 +209,6 @@ fn telling_marks(name: &str) -> String {
 
 fn numbers(name: &str) -> impl Iterator<Item = &str> {
     name.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty())
-}
-
-fn signs(name: &str) -> String {
-    name.chars().filter(|c| "<>=+-".contains(*c)).collect()
 }
 
 fn letters(name: &str) -> String {

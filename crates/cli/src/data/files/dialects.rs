@@ -7,7 +7,6 @@ use std::io::{self, BufRead, Read};
 
 use anyhow::{Result, bail};
 
-use quire_base::codec::hexadecimal;
 use quire_base::sql::lexer;
 
 /// Returns the byte that a backslash and `letter` stand for. Returns `None` for a letter or a digit
@@ -79,7 +78,7 @@ fn decode_string(token: &str) -> Result<String> {
 
     // SQL cannot hold a NUL.
     if text.contains('\0') && text.ends_with(&token[..1]) {
-        let bytes = hexadecimal(lexer::unquote(&text).as_bytes());
+        let bytes = hex::encode(lexer::unquote(&text));
         return Ok(format!("(CAST(x'{bytes}' AS TEXT))"));
     }
     Ok(text)

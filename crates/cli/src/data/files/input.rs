@@ -13,7 +13,7 @@ use quire_base::sql::{Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
 use quire_text::{Encoding, Reader};
 
-use super::remarks::{Finding, Remark};
+use super::remarks::{self, Finding};
 use super::stamp::Stamp;
 
 const HEAD_BYTES: u64 = 64 << 10;
@@ -41,16 +41,17 @@ pub enum Format {
     Csv,
     /// Values with tabs between them
     Tsv,
-    /// One JSON object on each line; an import also takes an array of objects
-    #[value(alias = "json", alias = "ndjson")]
+    /// One JSON object on each line
+    #[value(alias = "ndjson")]
     Jsonl,
-    /// One JSON array, with an object for each row
-    JsonArray,
+    /// One JSON array, with an object for each row; an import takes either for both
+    #[value(alias = "json-array")]
+    Json,
 }
 
 impl Format {
     pub fn is_json(self) -> bool {
-        matches!(self, Format::Jsonl | Format::JsonArray)
+        matches!(self, Format::Jsonl | Format::Json)
     }
 
     /// Returns the format that the name of a file shows, as in `items.CSV.gz`.
@@ -173,7 +174,7 @@ impl Input {
         self.is_database() && self.head.get(READ_VERSION_AT) == Some(&2)
     }
 
-    /// Returns a warning if the user's encoding would garble characters that are UTF-8.
+    /// Returns a refusal if the user's encoding would garble characters that are UTF-8.
     pub fn doubt_about(&self, encoding: Option<&'static Encoding>) -> Option<Finding> {
         // A byte order mark wins over the user's encoding.
         if !encoding?.is_single_byte() || Encoding::for_bom(&self.head).is_some() {
@@ -185,8 +186,8 @@ impl Input {
 
         // In other encodings, a few pairs of bytes are valid UTF-8 by chance.
         let invalid = self.head.utf8_chunks().filter(|chunk| !chunk.invalid().is_empty()).count();
-        let is_likely = 4 * (1 + wide.count()) > invalid;
-        is_likely.then(|| Finding::new(Remark::Encoding, &format!("such as {example:?}")))
+        let is_likely = 1 + wide.count() > invalid;
+        is_likely.then(|| Finding::new(remarks::ENCODING, &format!("such as {example:?}")))
     }
 
     /// Fails if a file that is taken for CSV is something else, such as a server's error page.

@@ -7,27 +7,33 @@
 //! | `statements` | the statements of a dump, one at a time |
 //! | `column` | the columns of a table, and how a file names them |
 //! | `plan` | the user's options, and the result of the first pass over a file of rows |
-//! | `remarks` | the notes and warnings, with the options that settle them |
-//! | `values` | numbers, dates and booleans as people write them |
+//! | `remarks` | the notes and the refusals, with the options that settle them |
+//! | `field`, `values` | one field; numbers, dates and booleans as people write them |
+//! | `survey`, `amounts` | the readings that fit a column; what its numbers show together |
+//! | `choice`, `reading` | chooses one of them; turns the fields into values |
 //! | `dialects` | backslash escapes, and `NaN` in JSON |
-//! | `field` | turns a CSV field into a value, and back |
-//! | `objects` | the rows of a JSON file |
+//! | `objects`, `wrapper` | the rows of a JSON file; the key that has them |
 //! | `csv`, `json` | the two passes over a file of rows |
 //!
 //! The first pass checks the whole file and finds its columns. The second returns its rows.
 //!
-//! *Invariant*: whatever is guessed, skipped or converted is reported. Doubt is a warning or an
-//! error that names the option that settles it. Memory has a bound for any number of rows.
+//! *Invariant*: the first pass finds each refusal, and each is of a file that is broken or has two
+//! readings. Whatever is skipped or converted is reported. Memory has a bound for any number of rows.
 
+mod amounts;
+mod choice;
 pub mod column;
 pub mod csv;
 pub mod dialects;
-pub mod field;
+mod field;
 pub mod input;
 pub mod json;
 mod objects;
 pub mod plan;
+mod reading;
 pub mod remarks;
 pub mod stamp;
 pub mod statements;
+mod survey;
 pub mod values;
+mod wrapper;

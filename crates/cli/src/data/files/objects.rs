@@ -16,22 +16,20 @@ use quire_text::Line;
 use super::csv::records::ROW_BYTES_MAX;
 use super::dialects::json_without_nan;
 use super::plan::Options;
-use super::remarks::excerpt;
+use super::remarks::{Example, excerpt};
 
-type Entry = (String, Box<RawValue>);
+pub(super) type Entry = (String, Box<RawValue>);
 type Visit<'a> = &'a mut dyn FnMut(u64, &[Entry]) -> Result<()>;
 
 /// The default column for the labels of transposed rows. pandas has the same name for it.
 pub(super) const LABELS: &str = "index";
 
-/// The keys beside that of `--rows-in`, each with its first line.
-type OtherKeys = Vec<(u64, String)>;
-
 /// What a file has beside its rows.
 pub(super) struct Surroundings {
-    pub other_keys: OtherKeys,
-    /// A name of the header that `--columns` has at another position, with its line.
-    pub moved_name: Option<(u64, String)>,
+    /// The keys beside that of the rows.
+    pub other_keys: Vec<String>,
+    /// A name of the header that `--columns` has at another position.
+    pub moved_name: Option<Example>,
 }
 
 /// Most other keys that are remembered, apart from those that the user ignores.
@@ -43,15 +41,9 @@ pub(super) fn scan(
     options: &Options,
     visit: Visit<'_>,
 ) -> Result<Surroundings> {
-    if options.allow_nan {
-        return scan_json(&mut json_without_nan(input), options, visit);
-    }
-    scan_json(input, options, visit)
-}
-
-fn scan_json(input: &mut dyn BufRead, options: &Options, visit: Visit<'_>) -> Result<Surroundings> {
     let position = Position::default();
-    let input = BufReader::new(input as &mut dyn BufRead).bytes();
+    let mut input = json_without_nan(input);
+    let input = BufReader::new(&mut input as &mut dyn BufRead).bytes();
     let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
     let mut objects = Objects {
         position: &position,
@@ -83,8 +75,7 @@ fn cause(error: &serde_json::Error, byte: u8) -> &'static str {
         _ if error.is_data() => {
             ": if each row is a list, name its columns with --columns, or use --header"
         }
-        b'N' | b'I' => ": if that is NaN or Infinity, use --allow-nan",
-        b'\'' | b'T' | b'F' => ": it may be Python's notation, so write it with json.dump",
+        b'\'' | b'T' | b'F' | b'N' => ": it may be Python's notation, so write it with json.dump",
         b'/' | b'#' => ": JSON has no comments",
         0xE2 => ": JSON has only straight quotes, and no invisible characters between values",
         _ => "",
@@ -135,8 +126,8 @@ struct Objects<'a> {
     names: Vec<String>,
     awaits_header: bool,
     header: Vec<Box<RawValue>>,
-    other_keys: OtherKeys,
-    moved_name: Option<(u64, String)>,
+    other_keys: Vec<String>,
+    moved_name: Option<Example>,
     /// True when the transposed objects so far have labels for their rows.
     has_labels: Option<bool>,
     failure: Option<anyhow::Error>,
@@ -160,18 +151,18 @@ impl Objects<'_> {
             if name == key {
                 self.rows_in(line, key, inner)?;
             } else {
-                self.remember(line, name);
+                self.remember(name);
             }
         }
         Ok(())
     }
 
     /// Remembers a key that is not stored.
-    fn remember(&mut self, line: u64, key: &str) {
-        let is_same = |(_, other): &(u64, String)| other.trim().eq_ignore_ascii_case(key.trim());
+    fn remember(&mut self, key: &str) {
+        let is_same = |other: &String| other.trim().eq_ignore_ascii_case(key.trim());
         let has_room = self.other_keys.len() < OTHER_KEYS_MAX + self.options.ignore.len();
         if (has_room || self.options.ignores(key)) && !self.other_keys.iter().any(is_same) {
-            self.other_keys.push((line, key.to_owned()));
+            self.other_keys.push(key.to_owned());
         }
     }
 
@@ -240,7 +231,7 @@ impl Objects<'_> {
             };
             let names: Vec<String> = values.iter().map(|raw| name(raw)).collect();
             let moved = self.options.moved_name(names.iter().map(String::as_str));
-            self.moved_name = moved.map(|name| (line, name.to_owned()));
+            self.moved_name = moved.map(|name| Example::new(line, name));
             if self.names.is_empty() {
                 self.names = names;
             }
@@ -358,7 +349,7 @@ fn transposed(columns: &[Entry]) -> Result<Vec<(String, Vec<Entry>)>> {
 }
 
 /// The entries of an object, in their order and with repeated keys.
-struct Entries(Vec<Entry>);
+pub(super) struct Entries(pub Vec<Entry>);
 
 impl<'de> de::Deserialize<'de> for Entries {
     fn deserialize<D: de::Deserializer<'de>>(parser: D) -> Result<Entries, D::Error> {

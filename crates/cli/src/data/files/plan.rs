@@ -3,22 +3,24 @@
 use std::io::BufRead;
 
 use anyhow::{Result, bail, ensure};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::Offset;
 
 use quire_client::Value;
 use quire_text::Encoding;
 
 use super::column::{Column, Finder, Kind};
-use super::remarks::{Remark, Remarks, excerpt};
+use super::remarks::{Finding, Remark, excerpt};
 use super::values::booleans::Booleans;
 use super::values::dates::SPREADSHEET;
-use super::values::spelling::Decimal;
+use super::values::numbers::Decimal;
 
 #[derive(Clone, Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Reading the file")]
 pub struct Options {
-    /// Let warnings of this kind pass; each warning ends with its kind; may be repeated
-    #[arg(long, value_name = "KIND", value_delimiter = ',', hide_possible_values = true)]
-    pub accept: Vec<Remark>,
+    /// Store the file despite a refusal that names this kind; may be repeated
+    #[arg(long, value_name = "KIND", value_delimiter = ',')]
+    pub accept: Vec<String>,
     /// Encoding of the file, such as windows-1252 [default: UTF-8 or UTF-16]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     pub encoding: Option<&'static Encoding>,
@@ -28,7 +30,8 @@ pub struct Options {
     /// Names of all columns of the file, in their order; they replace those of a header
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub columns: Vec<String>,
-    /// Type of a column in a new table, such as zip=TEXT; may be repeated
+    /// Type of a column, such as zip=TEXT; it also changes a column that is empty, or to TEXT; may be
+    /// repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
     pub types: Vec<(String, String)>,
     /// The words for 1 and 0, such as yes/no, in one column or in all BOOLEAN ones; may be repeated
@@ -37,12 +40,12 @@ pub struct Options {
     /// Store dates of this form, such as %d/%m/%Y, as YYYY-MM-DD; may be repeated
     #[arg(long, value_name = "[COLUMN=]FORM", value_parser = parse_date_format)]
     pub date_format: Vec<(Option<String>, String)>,
-    /// The earliest year that %y can mean [default: 1970, with a warning]
-    #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(u16).range(100..9900))]
-    pub first_year: Option<u16>,
-    /// The offset of a time zone that %Z reads, such as PST=-08:00; may be repeated
+    /// The earliest year that %y can mean [default: 1970, unless a date is then years ahead]
+    #[arg(long, value_name = "YEAR", value_parser = clap::value_parser!(i16).range(1000..9900))]
+    pub first_year: Option<i16>,
+    /// The offset of a time zone that the dates name, such as PST=-08:00; may be repeated
     #[arg(long, value_name = "NAME=OFFSET", value_parser = parse_zone)]
-    pub zone: Vec<(String, i32)>,
+    pub zone: Vec<(String, Offset)>,
     /// CSV: the separator, such as ';' or tab [default: detected]
     #[arg(long, alias = "delimiter", value_name = "CHARACTER", value_parser = parse_separator)]
     pub separator: Option<u8>,
@@ -65,8 +68,8 @@ pub struct Options {
     /// CSV: fill up short rows with NULL, and a short header with names such as c5
     #[arg(long)]
     pub pad: bool,
-    /// CSV: add _2, _3 and so on to names that the header repeats
-    #[arg(long)]
+    /// CSV: add _2, _3 and so on to names that the header repeats, as is the default
+    #[arg(long, hide = true)]
     pub number_names: bool,
     /// The decimal mark; the other mark then groups thousands [default: detected]
     #[arg(long, value_name = "MARK")]
@@ -92,13 +95,16 @@ pub struct Options {
     /// CSV and SQL: a backslash begins an escape, as in the files of PostgreSQL and MySQL
     #[arg(long)]
     pub escapes: bool,
-    /// CSV: also store empty rows, and rows that repeat the header
+    /// CSV: also store empty rows, repeated headers, totals and notes
     #[arg(long)]
     pub all_rows: bool,
-    /// CSV: remove the ' that `quire export` puts before a text such as =1 or +49
+    /// CSV: keep a ' before a text such as =1, as for a file of `quire export --exact`
     #[arg(long)]
+    pub exact: bool,
+    /// CSV: remove that ' in the shell's .import too
+    #[arg(long, conflicts_with = "exact")]
     pub guarded: bool,
-    /// JSON: the rows are the list in this key
+    /// JSON: the rows are the list in this key [default: detected]
     #[arg(long, value_name = "KEY")]
     pub rows_in: Option<String>,
     /// JSON: each key has the values of a whole column
@@ -108,8 +114,8 @@ pub struct Options {
     /// labels are 0, 1, 2 and so on]
     #[arg(long, value_name = "COLUMN", requires = "transpose")]
     pub labels: Option<String>,
-    /// JSON: read NaN as NULL, and Infinity as a number
-    #[arg(long)]
+    /// JSON: read NaN as NULL, and Infinity as a number, as is the default
+    #[arg(long, hide = true)]
     pub allow_nan: bool,
     /// The rules of sqlite3's `.import`: a new table has a header and TEXT columns, a quote within a
     /// field is text, and `skip` counts rows.
@@ -118,12 +124,16 @@ pub struct Options {
     /// No field means NULL or a blob.
     #[arg(skip)]
     pub keeps_text: bool,
-    /// The file has quotes around plain words too, so they do not show that a value is a text.
+    /// The header has quotes around plain words too, so each text of the file has them.
     #[arg(skip)]
     pub quotes_all: bool,
 }
 
 impl Options {
+    pub fn accepts(&self, remark: Remark) -> bool {
+        self.accept.iter().any(|kind| kind == remark.kind)
+    }
+
     /// Returns a name of `header` that `--columns` has at another position. The option renames by
     /// position, but its user may have meant to choose by name.
     pub(super) fn moved_name<'a>(&self, header: impl Iterator<Item = &'a str>) -> Option<&'a str> {
@@ -162,6 +172,7 @@ impl Options {
             stray_quotes: false,
             escapes: false,
             all_rows: false,
+            exact: false,
             guarded: false,
             ..self.clone()
         }
@@ -171,6 +182,15 @@ impl Options {
     pub(super) fn names_dates(&self, column: &str) -> bool {
         let mut names = self.date_format.iter().filter_map(|(name, _)| name.as_deref());
         names.any(|name| name.eq_ignore_ascii_case(column))
+    }
+
+    /// Returns the user's forms of dates for a column, first those that name it.
+    pub(super) fn date_forms(&self, column: &str) -> impl Iterator<Item = &str> {
+        let is_meant = move |name: &String| name.eq_ignore_ascii_case(column);
+        let all = self.date_format.iter();
+        let own = all.clone().filter(move |(name, _)| name.as_ref().is_some_and(is_meant));
+        let general = all.filter(|(name, _)| name.is_none());
+        own.chain(general).map(|(_, form)| form.as_str())
     }
 
     /// True when the user has said that `text` means NULL in this column.
@@ -188,28 +208,33 @@ impl Options {
         found.map(|(_, declared)| declared.as_str()).or_else(|| has_booleans().then_some("BOOLEAN"))
     }
 
-    /// Returns a column of the table as `--type` wants it to be read.
+    /// Returns the column of a new table. It awaits its type, unless the user or sqlite3 names one.
+    pub(super) fn new_column(&self, name: &str) -> Column {
+        let declared = self.type_of(name).or(self.as_sqlite3.then_some("TEXT"));
+        let column = Column::new(name, declared.unwrap_or_default());
+        Column { awaits_type: declared.is_none(), is_bare: true, ..column }
+    }
+
+    /// Returns a column of the table as `--type` wants it.
     pub(super) fn retyped(&self, column: &Column) -> Result<Column> {
         let Some(declared) = self.type_of(&column.name) else { return Ok(column.clone()) };
-        let wanted = Column::new(&column.name, declared);
+        let wanted = column.with_type(declared);
 
-        // SQLite stores any value as it is only in these.
-        if matches!(column.kind, Kind::Any | Kind::Blob) {
-            return Ok(Column {
-                declared: column.declared.clone(),
-                is_not_null: column.is_not_null,
-                default: column.default.clone(),
-                ..wanted
-            });
+        // SQLite stores any value as it is only in these, so they need no change.
+        if matches!(column.kind, Kind::Any | Kind::Blob) && !column.awaits_type {
+            return Ok(Column { declared: column.declared.clone(), ..wanted });
+        }
+        if wanted.affinity() == column.affinity() && !column.awaits_type {
+            return Ok(column.clone());
         }
         ensure!(
-            wanted.affinity() == column.affinity(),
-            "--type cannot change the column {}, which is {}, nor can --booleans: import into a new \
-             table",
-            column.name,
-            column.declared
+            column.is_bare,
+            "--type and --booleans cannot change the {} column {}, because it has a constraint or a \
+             default, or is of no ordinary table: import into a new table",
+            column.declared,
+            column.name
         );
-        Ok(column.clone())
+        Ok(wanted)
     }
 
     /// Fails if an option names a column that is not among `columns`.
@@ -290,11 +315,11 @@ fn parse_type(text: &str) -> Result<(String, String), &'static str> {
     Ok((column.to_owned(), declared))
 }
 
-fn parse_zone(text: &str) -> Result<(String, i32), &'static str> {
+fn parse_zone(text: &str) -> Result<(String, Offset), &'static str> {
     const USAGE: &str = "write it as in PST=-08:00";
     let (name, offset) = text.split_once('=').ok_or(USAGE)?;
-    let offset: chrono::FixedOffset = offset.parse().map_err(|_| USAGE)?;
-    Ok((name.to_owned(), offset.local_minus_utc()))
+    let parsed = BrokenDownTime::parse("%:::z", offset).or(BrokenDownTime::parse("%z", offset));
+    Ok((name.to_owned(), parsed.ok().and_then(|it| it.offset()).ok_or(USAGE)?))
 }
 
 fn parse_null_in(text: &str) -> Result<(String, String), &'static str> {
@@ -329,8 +354,8 @@ pub type Open<'a> = &'a dyn Fn() -> Result<Box<dyn BufRead + 'a>>;
 /// Takes the values of a row, with its line.
 pub type Emit<'a> = &'a mut dyn FnMut(u64, &mut Vec<Value>) -> Result<()>;
 
-/// The second pass. It can be repeated, and refuses only dates that do not fit their forms.
-pub type Rows = Box<dyn Fn(&mut dyn BufRead, Emit<'_>) -> Result<Remarks> + Send + Sync>;
+/// The second pass. It can be repeated, and refuses nothing.
+pub type Rows = Box<dyn Fn(&mut dyn BufRead, Emit<'_>) -> Result<()> + Send + Sync>;
 
 pub struct Plan {
     /// The columns that the file fills. One with a `default` has two values in each row: first a
@@ -338,5 +363,6 @@ pub struct Plan {
     pub columns: Vec<Column>,
     /// What was detected, for the user.
     pub detected: Vec<String>,
+    pub findings: Vec<Finding>,
     pub rows: Rows,
 }

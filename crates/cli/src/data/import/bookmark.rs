@@ -11,7 +11,7 @@ use quire_client::{DriverError, Session, Value, params};
 use super::report::RunArgs;
 use super::table::Table;
 use crate::data::files::column::Column;
-use crate::data::files::remarks::{Finding, Remark};
+use crate::data::files::remarks::{self, Finding};
 
 const DEFINITION: &str = "quire_imports(target TEXT NOT NULL COLLATE NOCASE, \
                           stored INTEGER NOT NULL, checksum INTEGER NOT NULL, \
@@ -119,7 +119,7 @@ impl Unfinished {
         Ok(Unfinished { bookmarks, obsolete: Vec::new(), table_rows })
     }
 
-    /// Returns the place at which the import begins, and perhaps a warning. Fails if rows would be
+    /// Returns the place at which the import begins, and perhaps a refusal. Fails if rows would be
     /// stored twice or left out. `fitting` has the bookmarks that the file's first rows match.
     pub(super) fn start(
         &self,
@@ -131,7 +131,10 @@ impl Unfinished {
         if let Some(&start) = fitting.iter().find(|bookmark| bookmark.rows == resume) {
             let has_lost_rows = self.table_rows < resume && !table.may_drop_rows;
             let detail = format!("{} of {resume}", self.table_rows);
-            return Ok((start, has_lost_rows.then(|| Finding::new(Remark::MissingRows, &detail))));
+            return Ok((
+                start,
+                has_lost_rows.then(|| Finding::new(remarks::MISSING_ROWS, &detail)),
+            ));
         }
         if let Some(Bookmark { rows, .. }) = fitting.last() {
             bail!(
@@ -147,7 +150,7 @@ impl Unfinished {
                  all its rows, or none are there, so count them before you import the file again"
             ),
             Some(Bookmark { rows, .. }) if resume == 0 => {
-                let finding = Finding::new(Remark::Unfinished, &format!("it stored {rows} rows"));
+                let finding = Finding::new(remarks::UNFINISHED, &format!("it stored {rows} rows"));
                 Ok((Bookmark::default(), Some(finding)))
             }
             Some(Bookmark { rows, .. }) => bail!(
@@ -159,7 +162,7 @@ impl Unfinished {
     }
 }
 
-/// Returns a warning if the table lacks `row`, the last one before a bookmark. The table may have
+/// Returns a refusal if the table lacks `row`, the last one before a bookmark. The table may have
 /// been dropped and filled with as many other rows, which a count does not show.
 pub(super) async fn check_last_row(
     session: &mut Session,
@@ -179,7 +182,8 @@ pub(super) async fn check_last_row(
 
     let query = format!("SELECT 1 FROM {} WHERE {} LIMIT 1", table.quoted, tests.join(" AND "));
     let is_missing = session.query(&query, &values[..]).await?.rows.is_empty();
-    Ok(is_missing.then(|| Finding::new(Remark::MissingRows, "the last one was deleted or changed")))
+    Ok(is_missing
+        .then(|| Finding::new(remarks::MISSING_ROWS, "the last one was deleted or changed")))
 }
 
 /// Records the first part of an import, in the open transaction.

@@ -11,11 +11,12 @@ use rusqlite::Connection;
 use crate::data::database::explain;
 use crate::data::readable::Readable;
 use crate::output::escape::one_line;
-use quire_base::sql::lexer::quoted;
+use quire_base::sql::lexer::{self, quoted};
 use quire_client::{Client, DriverError};
 use quire_events::db::{Database, DbError, ReadLevel, Statement};
 
 use super::report::{count_of_rows, first_rows, show_rows};
+use crate::data::files::remarks::{self, Finding};
 
 const TABLES: &str = r"SELECT name FROM pragma_table_list
     WHERE schema = 'main' AND type IN ('table', 'virtual')
@@ -51,6 +52,27 @@ pub(super) fn has_rows(file: &Connection, table: &str) -> Option<bool> {
 
 fn has_column(file: &Connection, table: &str, column: &str) -> bool {
     file.prepare(FIND_COLUMN).and_then(|mut query| query.exists([table, column])).unwrap_or(false)
+}
+
+/// Notes the tables that name a collation of another program, such as Android's LOCALIZED.
+pub(super) fn unknown_collations(file: &Connection) -> Result<Option<Finding>> {
+    const DEFINITIONS: &str =
+        "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%COLLATE%'";
+    let is_unknown =
+        |name: &str| file.prepare(&format!("SELECT 'a' < 'b' COLLATE {name}")).is_err();
+    let mut found = Vec::new();
+    let mut query = file.prepare(DEFINITIONS)?;
+    for row in
+        query.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))?
+    {
+        let (table, sql) = row?;
+        let tokens: Vec<&str> = lexer::tokens(&sql).collect();
+        let unknown =
+            tokens.windows(2).find(|it| lexer::is_any(it[0], &["COLLATE"]) && is_unknown(it[1]));
+        found.extend(unknown.map(|pair| one_line(&format!("{} in {table}", pair[1])).to_string()));
+    }
+    found.truncate(SHOWN_TABLES);
+    Ok((!found.is_empty()).then(|| Finding::new(remarks::COLLATION, &found.join(", "))))
 }
 
 /// Fails for a vector index that libSQL has built, because SQLite can neither check nor update it.

@@ -1,6 +1,6 @@
 //! Makes a whole database from an SQLite file or a dump.
 //!
-//! *Invariant*: all warnings are printed before the first page is sent. No message suggests
+//! *Invariant*: a file is refused before its first page is sent. No message suggests
 //! `--replace` for a file that lacks tables of the present database.
 
 use std::io::Write as _;
@@ -24,7 +24,7 @@ use super::report::{advice_to_add, script_command};
 use super::source::Source;
 use super::{ImportArgs, dump, rows};
 use crate::data::files::input::{Format, Input, beside, name_of};
-use crate::data::files::remarks::{Finding, Remark};
+use crate::data::files::remarks::{self, Finding};
 
 /// A file that is ready to be sent.
 struct Opened {
@@ -46,6 +46,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
             .map_err(|error| anyhow!("{}: {error}{UNCHANGED}", name_of(&args.file)))?;
     }
 
+    opened.findings.extend(contents::unknown_collations(opened.source.sqlite())?);
     let replaces = unless_interrupted(check_present(args, &mut opened)).await?;
     let Opened { mut source, is_dump, mut findings } = opened;
     if args.run.dry_run {
@@ -65,9 +66,9 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     if (args.run.dry_run || args.run.strict)
         && let Some(doubt) = erasures.doubt()
     {
-        findings.push(Finding::new(Remark::Erasures, &doubt));
+        findings.push(Finding::new(remarks::ERASURES, &doubt));
     }
-    if let Err(error) = args.run.report(&findings, &args.options.accept) {
+    if let Err(error) = args.run.report(findings, &args.options) {
         return Err(erasures.abandon(anyhow!("{}: {error}{UNCHANGED}", name_of(&args.file))));
     }
     if args.run.dry_run {
@@ -114,7 +115,7 @@ fn with_erasures(
     Source::open(copy, &name_of(copy), &copy.with_extension("2"), functions)
 }
 
-/// Fails if the name is taken, and warns of what a replacement loses. Returns true if there is a
+/// Fails if the name is taken, and notes what a replacement loses. Returns true if there is a
 /// database to replace.
 async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
     let name = args.database.as_str();
@@ -124,7 +125,7 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
         Present::Hidden(error) if args.run.dry_run => return Err(error.into()),
         Present::Hidden(_) => {}
         Present::Larger(lost) if args.replace => {
-            opened.findings.push(Finding::new(Remark::LostTables, &lost));
+            opened.findings.push(Finding::new(remarks::LOST_TABLES, &lost));
         }
         Present::Larger(lost) => {
             let advice = if opened.is_dump {
@@ -139,7 +140,7 @@ async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
         }
         Present::Unread if args.replace => {
             let detail = format!("perhaps: {name} cannot be read");
-            opened.findings.push(Finding::new(Remark::LostTables, &detail));
+            opened.findings.push(Finding::new(remarks::LOST_TABLES, &detail));
         }
         Present::Unread | Present::Covered => ensure!(
             args.replace,
@@ -166,7 +167,7 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
     let mut findings = Vec::new();
     if let Some(path) = input.path_of_database() {
         if input.is_in_wal_mode() && may_have_wal_elsewhere(&path)? {
-            findings.push(Finding::new(Remark::Wal, "if it has one under its other name"));
+            findings.push(Finding::new(remarks::WAL, "if it has one under its other name"));
         }
         let wal = wal_of(&path)?;
         ensure!(
@@ -197,9 +198,9 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
         findings.extend(loaded.map_err(|error| rows::refusal(&name, &error))?);
     } else {
         if input.is_in_wal_mode() {
-            findings.push(Finding::new(Remark::Wal, "if it has one"));
+            findings.push(Finding::new(remarks::WAL, "if it has one"));
         } else {
-            findings.push(Finding::new(Remark::Journal, "if it has one"));
+            findings.push(Finding::new(remarks::JOURNAL, "if it has one"));
         }
         let copied = std::io::copy(&mut input.into_stream(), &mut std::fs::File::create(copy)?);
         copied.with_context(|| name.clone())?;

@@ -21,7 +21,7 @@ use super::contents::has_rows;
 use super::literals::Literals;
 use crate::data::files::dialects;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{Finding, Remark, Remarks};
+use crate::data::files::remarks::{self, Finding, Remark, Remarks};
 use crate::data::files::statements::{self, Part};
 
 const CUT: &str = "the dump is cut short: it ends without COMMIT";
@@ -70,20 +70,17 @@ pub(super) struct Reading<'a> {
 }
 
 impl Reading<'_> {
-    /// Returns a warning if the backslashes of a statement may be escapes. Fails if they are.
-    fn check_backslashes(&self, piece: Piece<'_>) -> Result<Option<Finding>> {
-        let is_mysql = self.origin == Origin::Mysql;
-        let may_be_mysql = is_mysql || self.origin == Origin::Unknown && has_backticks(piece.text);
-        if !may_be_mysql || !has_backslash_in_string(piece.text) {
-            return Ok(None);
+    /// Refuses the backslashes of a statement if they may be escapes. That cannot wait for the end
+    /// of the dump, because a quote after one of them would cause a syntax error.
+    fn check_backslashes(&self, piece: Piece<'_>) -> Result<()> {
+        let may_be_mysql = self.origin == Origin::Mysql
+            || self.origin == Origin::Unknown && has_backticks(piece.text);
+        let is_open = may_be_mysql && !self.options.accepts(remarks::ESCAPES);
+        if is_open && has_backslash_in_string(piece.text) {
+            let refusal = Finding::new(remarks::ESCAPES, &format!("near line {}", piece.line));
+            bail!("{}: {}", refusal.what, refusal.advice);
         }
-        ensure!(
-            !is_mysql || self.options.accept.contains(&Remark::Escapes),
-            "near line {}: MySQL has written this dump, so a backslash in a text begins an escape: \
-             use --escapes to decode them, or --accept escapes if that is done",
-            piece.line
-        );
-        Ok(Some(Finding::new(Remark::Escapes, &format!("first near line {}", piece.line))))
+        Ok(())
     }
 
     /// Remarks on a statement that takes back earlier ones. Fails if it is a whole transaction.
@@ -93,13 +90,13 @@ impl Reading<'_> {
         }
         let is_partial = lexer::tokens(piece.text).any(|token| lexer::is_any(token, &["TO"]));
         ensure!(
-            is_partial || self.options.accept.contains(&Remark::Rollback),
+            is_partial || self.options.accepts(remarks::ROLLBACK),
             "the ROLLBACK in line {} takes back what the dump has stored since its BEGIN, and \
              sqlite3 writes it for a damaged database: put COMMIT in its place to keep what is \
              there, or make the dump with `.recover`; if it is right, use --accept rollback",
             piece.line
         );
-        remarks.add(Remark::Rollback, None, piece.line as u64, "");
+        remarks.add(remarks::ROLLBACK, piece.line as u64, "");
         Ok(())
     }
 
@@ -116,6 +113,19 @@ impl Reading<'_> {
             format!("if it has only INSERTs for a database that exists, {}", self.script_command)
         };
         format!("the file does not create this table: {advice}")
+    }
+
+    /// sqlite3 writes UTF-8, and copies any other bytes of a text. `--encoding` would garble the rest.
+    fn explain_encoding(&self, error: anyhow::Error) -> anyhow::Error {
+        let message = format!("{error:#}");
+        match message.strip_suffix(quire_text::ADVICE_UTF8) {
+            Some(cause) if self.origin == Origin::Sqlite => {
+                anyhow!(
+                    "{cause}import the database file itself, which keeps such texts as they are"
+                )
+            }
+            _ => error,
+        }
     }
 
     /// Adds the cause to SQLite's error about `statement`.
@@ -161,7 +171,7 @@ fn has_backslash_in_string(statement: &str) -> bool {
     statement.contains('\\') && lexer::tokens(statement).any(dialects::is_escaped_string)
 }
 
-/// Runs the statements of `dump` on a new database at `target`. Returns the warnings.
+/// Runs the statements of `dump` on a new database at `target`. Returns the findings.
 pub(super) fn load(
     dump: &mut dyn BufRead,
     target: &Path,
@@ -180,17 +190,16 @@ pub(super) fn load(
         _ => Authorization::Allow,
     }))?;
 
-    let mut finding = None;
     let mut remarks = Remarks::default();
     let mut literals = Literals::new(reading.origin == Origin::Mysql || reading.options.escapes);
     let mut visit = |part: Part<'_>| match part {
         Part::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
             if !piece.complete && Verb::of(piece.text) == Verb::Insert {
-                remarks.add(Remark::Cut, None, piece.line as u64, "");
+                remarks.add(remarks::CUT, piece.line as u64, "");
             }
             if let Some(table) = overwritten_table(&sqlite, piece.text) {
-                remarks.add(Remark::Overwritten, None, piece.line as u64, &table);
+                remarks.add(remarks::OVERWRITTEN, piece.line as u64, &table);
             }
 
             let mut text = Cow::from(piece.text);
@@ -198,8 +207,8 @@ pub(super) fn load(
                 text = dialects::decode_strings(piece.text)
                     .map_err(|error| anyhow!("near line {}: {error}", piece.line))?
                     .into();
-            } else if finding.is_none() {
-                finding = reading.check_backslashes(piece)?;
+            } else {
+                reading.check_backslashes(piece)?;
             }
 
             let text = literals.read(&sqlite, Piece { text: &text, ..piece })?;
@@ -207,7 +216,7 @@ pub(super) fn load(
         }
         Part::Comment(piece) => {
             if let Some(remark) = remark_on_comment(piece.text) {
-                remarks.add(remark, None, piece.line as u64, piece.text);
+                remarks.add(remark, piece.line as u64, piece.text);
             }
             Ok(())
         }
@@ -215,22 +224,22 @@ pub(super) fn load(
             check_start(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
         }
     };
-    if reading.options.escapes {
-        statements::split(&mut dialects::mysql_quotes(dump), &mut visit)?;
+    let split = if reading.options.escapes {
+        statements::split(&mut dialects::mysql_quotes(dump), &mut visit)
     } else {
-        statements::split(dump, &mut visit)?;
-    }
+        statements::split(dump, &mut visit)
+    };
+    split.map_err(|error| reading.explain_encoding(error))?;
 
     ensure!(sqlite.is_autocommit(), CUT);
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
         bail!("the dump creates nothing: it is empty, or it ends with ROLLBACK");
     }
 
-    let mut findings = Vec::from_iter(finding);
-    findings.extend(remarks.findings(&[]));
-    findings.extend(literals.remarks.findings(&[]));
+    let mut findings = remarks.findings();
+    findings.extend(literals.remarks.findings());
     findings.extend(temporary_tables(&sqlite)?);
-    findings.extend(stale_indexes(&sqlite)?);
+    findings.extend(rebuild_stale_indexes(&sqlite)?);
     sqlite.close().map_err(|(_, error)| error)?;
     Ok(findings)
 }
@@ -252,27 +261,27 @@ fn remark_on_comment(comment: &str) -> Option<Remark> {
     let is_of_sqlite3 = comment.starts_with("/****")
         && (words.starts_with("CORRUPTION ERROR") || words.starts_with("ERROR:"));
     if is_of_sqlite3 {
-        return Some(Remark::Damaged);
+        return Some(remarks::DAMAGED);
     }
 
     // MySQL runs the SQL in such a comment. Its dumps have views and triggers there.
     let is_for_mysql = comment.starts_with("/*!") || comment.starts_with("/*M!");
     let mut words = comment.split(|c: char| !c.is_ascii_alphabetic());
     (is_for_mysql && words.any(|word| lexer::is_any(word, &["CREATE", "INSERT"])))
-        .then_some(Remark::MysqlComment)
+        .then_some(remarks::MYSQL_COMMENT)
 }
 
-/// Returns a warning about the tables that end with this connection.
+/// Returns a note about the tables that end with this connection.
 fn temporary_tables(sqlite: &Connection) -> Result<Option<Finding>> {
     const NAMES: &str = r"SELECT substr(group_concat(name, ', '), 1, 200) FROM pragma_table_list
         WHERE schema != 'main' AND type != 'shadow' AND name NOT LIKE 'sqlite\_%' ESCAPE '\'";
     let names: Option<String> = sqlite.query_row(NAMES, [], |row| row.get(0))?;
-    Ok(names.map(|names| Finding::new(Remark::Temporary, &names)))
+    Ok(names.map(|names| Finding::new(remarks::TEMPORARY, &names)))
 }
 
-/// Warns of each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
+/// Rebuilds each index of FTS5 that does not fit its external content. `.dump` gives new rowids to
 /// the content, and keeps the old ones in the index. `PRAGMA integrity_check` does not see that.
-fn stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
+fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
     const INDEXES: &str =
         "SELECT name FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL TABLE%fts5%content%=%'";
     let mut query = sqlite.prepare(INDEXES)?;
@@ -287,7 +296,10 @@ fn stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
         code == Some(rusqlite::ErrorCode::DatabaseCorrupt)
     };
     let stale: Vec<&str> = names.iter().filter(is_stale).map(String::as_str).collect();
-    Ok((!stale.is_empty()).then(|| Finding::new(Remark::StaleIndex, &stale.join(", "))))
+    for table in stale.iter().map(|name| lexer::quoted(name)) {
+        sqlite.execute_batch(&format!("INSERT INTO {table}({table}) VALUES ('rebuild')"))?;
+    }
+    Ok((!stale.is_empty()).then(|| Finding::new(remarks::STALE_INDEX, &stale.join(", "))))
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump

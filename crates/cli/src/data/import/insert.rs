@@ -8,15 +8,11 @@ use anyhow::{Result, anyhow, ensure};
 use quire_base::sql::lexer::quoted;
 use quire_client::{DriverError, Session, params};
 
+use super::definition;
 use super::rows::Batch;
 use super::table::Table;
 use crate::data::files::column::Column;
-use crate::data::files::remarks::{Finding, Remark};
-
-pub(super) fn definitions(columns: &[Column], name: fn(&str) -> String) -> String {
-    let all = columns.iter().map(|it| format!("{} {}", name(&it.name), it.declared));
-    all.map(|it| it.trim_end().to_owned()).collect::<Vec<_>>().join(", ")
-}
+use crate::data::files::remarks::{self, Finding};
 
 pub(super) struct Part<'a> {
     table: &'a Table,
@@ -54,7 +50,8 @@ impl<'a> Part<'a> {
         }
     }
 
-    pub(super) async fn begin(&mut self, session: &mut Session, creates: bool) -> Result<()> {
+    /// The first part creates the table, or changes its columns.
+    pub(super) async fn begin(&mut self, session: &mut Session, is_first: bool) -> Result<()> {
         const OWN_KEYS: &str =
             "SELECT 1 FROM pragma_foreign_key_list(?1) WHERE \"table\" = ?1 COLLATE NOCASE";
         let Table { name, quoted: target, .. } = self.table;
@@ -64,10 +61,13 @@ impl<'a> Part<'a> {
         session.execute(begin, params![]).await?;
         self.is_open = true;
 
-        if creates {
-            let create = format!("CREATE TABLE {target}({})", definitions(self.columns, quoted));
+        if is_first && self.table.columns.is_empty() {
+            let create = format!("CREATE TABLE {target}({})", definition::list(self.columns));
             session.execute(&create, params![]).await?;
-        } else if self.is_own && !session.query(OWN_KEYS, params![&**name]).await?.rows.is_empty() {
+        } else if is_first {
+            definition::change(session, self.table, self.columns).await?;
+        }
+        if self.is_own && !session.query(OWN_KEYS, params![&**name]).await?.rows.is_empty() {
             // A row may refer to a later one.
             session.execute("PRAGMA defer_foreign_keys = ON", params![]).await?;
         }
@@ -107,17 +107,17 @@ impl<'a> Part<'a> {
         Ok(())
     }
 
-    /// Returns the warnings about rows that are not in the table now.
+    /// Returns the notes about rows that are not in the table now.
     pub(super) async fn losses(&self, session: &mut Session) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         if self.stored < self.sent {
             findings
-                .push(Finding::new(Remark::SkippedRows, &(self.sent - self.stored).to_string()));
+                .push(Finding::new(remarks::SKIPPED_ROWS, &(self.sent - self.stored).to_string()));
         }
         if let Some(before) = self.before {
             let replaced = (before + self.stored).saturating_sub(self.count(session).await?);
             if replaced > 0 {
-                findings.push(Finding::new(Remark::ReplacedRows, &replaced.to_string()));
+                findings.push(Finding::new(remarks::REPLACED_ROWS, &replaced.to_string()));
             }
         }
         Ok(findings)

@@ -8,14 +8,12 @@ use std::borrow::Cow;
 use anyhow::Result;
 use rusqlite::Connection;
 
-use quire_base::codec::hexadecimal;
 use quire_base::sql::lexer::{self, is_any};
 use quire_base::sql::{Piece, Verb};
 
 use crate::data::files::column::{Column, Kind};
-use crate::data::files::field;
-use crate::data::files::remarks::{Remark, Remarks};
-use crate::data::files::values::spelling::{self, Amount};
+use crate::data::files::remarks::{self, Remarks};
+use crate::data::files::values::numbers::{self, Amount, Decimal, Look};
 
 pub(super) struct Literals {
     is_mysql: bool,
@@ -78,12 +76,12 @@ impl Literals {
             counted = start;
 
             let remark = match hexadecimal_digits(value) {
-                None => remark_on(value, column, self.is_mysql),
+                None => loses_digits(value, column, self.is_mysql).then_some(remarks::LOST_DIGITS),
                 Some(_) if column.kind == Kind::Number || is_bit(column) => None,
-                Some(_) => Some(Remark::HexNumber),
+                Some(_) => Some(remarks::HEX_NUMBER),
             };
             if let Some(remark) = remark {
-                self.remarks.add(remark, None, line as u64, &format!("{value} in {}", column.name));
+                self.remarks.add(remark, line as u64, &format!("{value} in {}", column.name));
             }
         });
         Ok(if copied == 0 { text.into() } else { (rewritten + &text[copied..]).into() })
@@ -207,7 +205,7 @@ fn digits_of_string(value: &str) -> Option<String> {
         return cast.strip_suffix("' AS TEXT))").map(str::to_owned);
     }
     let is_string = value.starts_with(['\'', '"']) && lexer::tokens(value).count() == 1;
-    is_string.then(|| hexadecimal(lexer::unquote(value).as_bytes()))
+    is_string.then(|| hex::encode(lexer::unquote(value)))
 }
 
 /// Returns the SQL of SQLite for MySQL's `0x..`.
@@ -220,30 +218,30 @@ fn bytes(digits: &str, column: &Column) -> String {
     }
 }
 
-fn remark_on(value: &str, column: &Column, is_mysql: bool) -> Option<Remark> {
+fn loses_digits(value: &str, column: &Column, is_mysql: bool) -> bool {
     let is_string = value.starts_with(['\'', '"']);
     let text = value.trim_matches(['\'', '"']);
-    if is_string && !matches!(column.kind, Kind::Number | Kind::Loose) {
-        return None;
-    }
+    let is_converted = !is_string || matches!(column.kind, Kind::Number | Kind::Loose);
+    let number = numbers::parse(text, Decimal::Point).filter(|_| text.parse::<f64>().is_ok());
+    let Some(number) = number.filter(|_| is_converted) else { return false };
 
-    let (number, remark) = field::number(text, column, None)?;
-    let float = match number.amount {
-        Amount::Float(float) => Some(float),
-        Amount::Integer(_) => None,
-    };
-    match remark {
-        Some(Remark::LostDigits) => {
-            let is_float = !is_mysql && float.is_some_and(|float| is_printed_float(text, float));
-            (!is_float).then_some(Remark::LostDigits)
+    let is_padded = number.fraction.len() > 1 && number.fraction.ends_with('0');
+    match number.amount {
+        Amount::Float(float) if number.look == Look::Code => {
+            is_mysql || !is_printed_float(text, float)
         }
-        Some(Remark::Code) if is_string => remark,
+        _ if number.look == Look::Code => true,
+        // Another database keeps the text in a type such as UUID or ENUM.
+        _ if is_string && column.kind == Kind::Loose => number.look == Look::Either || is_padded,
         // SQLite reads a number first, and then writes its own text for it.
-        _ if column.kind == Kind::Text => {
-            let is_changed = text.ends_with('0') || text.len() > 16 || text.contains(['e', 'E']);
-            (float.is_some() && is_changed && !text.ends_with(".0")).then_some(Remark::LostDigits)
+        Amount::Float(_) if column.kind == Kind::Text => is_padded || text.contains(['e', 'E']),
+        // An exact decimal may have many places.
+        Amount::Float(float) if column.declared.contains('(') => {
+            let digits = |text: &str| numbers::significant(text).trim_end_matches('0').to_owned();
+            digits(text) != digits(&format!("{float:e}")) && !is_printed_float(text, float)
         }
-        _ => None,
+        Amount::Float(_) => false,
+        Amount::Integer(_) => column.affinity() == "REAL" && number.amount.is_large(),
     }
 }
 
@@ -257,8 +255,8 @@ fn is_printed_float(text: &str, float: f64) -> bool {
     }
 
     let start = |digits: &str| format!("{digits:0<RIGHT_DIGITS$.RIGHT_DIGITS$}").parse::<u64>();
-    let printed = spelling::significant(text);
-    let exact = spelling::significant(&format!("{float:.PRINTED_MAX$e}"));
+    let printed = numbers::significant(text);
+    let exact = numbers::significant(&format!("{float:.PRINTED_MAX$e}"));
     let is_near = matches!((start(&printed), start(&exact)), (Ok(a), Ok(b)) if a.abs_diff(b) <= 2);
     text.contains('.') && printed.len() <= PRINTED_MAX && is_near
 }

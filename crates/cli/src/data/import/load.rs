@@ -2,8 +2,8 @@
 //!
 //! The file is checked before the transaction begins, so a slow pipe holds up no other writer.
 //!
-//! *Invariant*: all rows are inserted or none, unless the user asks for parts. The warnings about
-//! the file are printed before the first commit.
+//! *Invariant*: all rows are inserted or none, unless the user asks for parts. A file is refused
+//! before the first change.
 
 use std::io::Write;
 use std::path::Path;
@@ -17,14 +17,15 @@ use crate::process::{note, unless_interrupted};
 use quire_client::{DriverError, Session};
 
 use super::bookmark::{self, Bookmark, Unfinished};
-use super::insert::{Part, definitions};
+use super::insert::Part;
 use super::references;
 use super::report::{RunArgs, show_rows};
 use super::rows::{RowFile, advice, refusal};
 use super::table::Table;
+use crate::data::files::column::Column;
 use crate::data::files::input::Format;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{Finding, Remark};
+use crate::data::files::remarks::{self, Finding};
 
 /// Only a deferred foreign key can break a constraint at the commit.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +37,7 @@ pub(crate) struct Load {
     table: Table,
     file: Arc<RowFile>,
     run: RunArgs,
-    /// The number of rows, if the file has been read to its end and its warnings are printed.
+    /// The number of rows, if a rehearsal has counted them.
     rehearsed: Option<u64>,
     unfinished: Unfinished,
     /// The place after the rows that an earlier command has stored.
@@ -77,25 +78,18 @@ impl Load {
     pub(crate) async fn check(
         mut session: Option<&mut Session>,
         (path, format): (&Path, Option<Format>),
-        table: Table,
+        mut table: Table,
         (options, run): (Options, RunArgs),
         out: &mut dyn Write,
     ) -> Result<Load> {
-        let unfinished = match &mut session {
-            Some(session) => Unfinished::read(session, &table, run).await?,
-            None => Unfinished::default(),
-        };
+        let mut unfinished = Unfinished::default();
+        if let Some(session) = &mut session {
+            table.read_samples(session).await?;
+            unfinished = Unfinished::read(session, &table, run).await?;
+        }
 
-        // Otherwise the second pass could stop an import that has already changed something.
-        let needs_rehearsal = run.dry_run
-            || run.strict
-            || run.commit_every.is_some()
-            || run.resume > 0
-            || !unfinished.bookmarks.is_empty()
-            || !options.date_format.is_empty();
-        let is_accepted = [Remark::SkippedRows, Remark::ReplacedRows]
-            .iter()
-            .all(|remark| options.accept.contains(remark));
+        let is_accepted =
+            options.accepts(remarks::SKIPPED_ROWS) && options.accepts(remarks::REPLACED_ROWS);
         ensure!(
             !(run.strict && run.commit_every.is_some() && table.may_drop_rows) || is_accepted,
             "ON CONFLICT or a trigger of {} may take rows after a part is stored: leave out \
@@ -105,11 +99,14 @@ impl Load {
 
         let path = path.to_owned();
         let columns = table.columns.clone();
-        let mut file =
+        let file =
             spawn_blocking(move || RowFile::open(&path, format, &columns, options)).await??;
+        let mut findings = file.plan.findings.clone();
         if table.is_only_index {
-            file.doubts.push(Finding::new(Remark::OnlyIndex, &table.name));
+            findings.push(Finding::new(remarks::ONLY_INDEX, &table.name));
         }
+        let notes =
+            run.judge(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
         let mut load = Load {
             table,
             file: Arc::new(file),
@@ -118,7 +115,9 @@ impl Load {
             unfinished,
             start: Bookmark::default(),
         };
-        if needs_rehearsal {
+        load.print_summary();
+        load.report(notes)?;
+        if run.dry_run || run.resume > 0 || !load.unfinished.bookmarks.is_empty() {
             load.rehearse(session, out).await.map_err(|error| refusal(&load.file.name, &error))?;
         }
         Ok(load)
@@ -128,39 +127,38 @@ impl Load {
         let file = self.file.clone();
         let resume = self.run.resume;
         let bookmarks = self.unfinished.bookmarks.clone();
-        let mut rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
-        let (start, mut warning) =
-            self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
-        if let (None, Some(session), Some(row)) = (&warning, session, &rehearsal.last_skipped) {
+        let rehearsal = spawn_blocking(move || file.rehearse(resume, &bookmarks)).await??;
+        let (start, mut doubt) = self.unfinished.start(&self.table, resume, &rehearsal.fitting)?;
+        if let (None, Some(session), Some(row)) = (&doubt, session, &rehearsal.last_skipped) {
             let columns = &self.file.plan.columns;
-            warning = bookmark::check_last_row(session, &self.table, columns, row).await?;
+            doubt = bookmark::check_last_row(session, &self.table, columns, row).await?;
         }
-        rehearsal.findings.extend(warning);
+        self.report(Vec::from_iter(doubt))?;
         self.start = start;
         self.rehearsed = Some(rehearsal.count - resume);
 
-        self.say_detected();
         if self.run.dry_run && !rehearsal.first_rows.is_empty() {
             let (names, rows) = self.file.as_stored(&rehearsal.first_rows)?;
             show_rows(out, &names, &rows)?;
         }
-        self.report(&rehearsal.findings)
+        Ok(())
     }
 
-    fn say_detected(&self) {
+    fn print_summary(&self) {
         let plan = &self.file.plan;
+        let define = |it: &Column| format!("{} {}", it.name, it.declared).trim_end().to_owned();
         note(format_args!(
             "{}: {}, {}table {}({})",
             self.file.name,
             plan.detected.join(", "),
             if self.table.columns.is_empty() { "new " } else { "" },
             self.table.name,
-            definitions(&plan.columns, str::to_owned)
+            plan.columns.iter().map(define).collect::<Vec<_>>().join(", ")
         ));
     }
 
-    fn report(&self, findings: &[Finding]) -> Result<()> {
-        self.run.report(findings, &self.file.options.accept)
+    fn report(&self, findings: Vec<Finding>) -> Result<()> {
+        self.run.report(findings, &self.file.options)
     }
 
     /// Returns the number of rows that a dry run has found.
@@ -254,7 +252,7 @@ impl Load {
         progress: &mut Progress,
     ) -> Result<()> {
         let is_new = self.table.columns.is_empty();
-        part.begin(session, is_new).await?;
+        part.begin(session, progress.inserted == 0).await?;
         // A new table has no constraints to try.
         if is_new && ending != Ending::Commit {
             return Ok(());
@@ -282,15 +280,11 @@ impl Load {
             part_end = batch.end;
         }
 
-        let findings = reader.await??;
-        if self.rehearsed.is_none() && ending != Ending::Diagnosis {
-            self.say_detected();
-            self.report(&findings)?;
-        }
+        reader.await??;
         self.finish(session, part, Extent::Rest, ending, progress).await
     }
 
-    /// Prints the warnings of a part, and then commits or tries it.
+    /// Prints the notes of a part, and then commits or tries it.
     async fn finish(
         &self,
         session: &mut Session,
@@ -300,7 +294,7 @@ impl Load {
         progress: &mut Progress,
     ) -> Result<()> {
         if ending != Ending::Diagnosis {
-            self.report(&part.losses(session).await?)?;
+            self.report(part.losses(session).await?)?;
         }
         if ending != Ending::Commit {
             return self.check_references(session, progress.committed.rows, part.sent).await;

@@ -1,4 +1,4 @@
-//! Tells the user what an import does, before it is committed: `--dry-run` and `--strict`.
+//! Tells the user what an import does, or why it does nothing.
 
 use std::io::Write;
 use std::path::Path;
@@ -10,20 +10,24 @@ use crate::output::table::{Mode, Output};
 use crate::process::{note, shell_word};
 use quire_client::Value;
 
-use crate::data::files::remarks::{Finding, Remark};
+use crate::data::files::plan::Options;
+use crate::data::files::remarks::{Finding, Severity, merged};
 
 /// Number of rows that a dry run shows.
 pub(super) const SHOWN_ROWS: usize = 5;
+
+/// Most refusals in one message.
+const REFUSALS_MAX: usize = 3;
 
 /// Most characters of one value that a dry run shows.
 const SHOWN_CHARS: usize = 40;
 
 #[derive(Clone, Copy, Debug, clap::Args)]
 pub(crate) struct RunArgs {
-    /// Show what was detected, the first rows and all warnings, and store nothing
+    /// Show what was detected and the first rows, and store nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Store nothing, and fail, if there is a warning
+    /// Store nothing, and fail, if a part of the file would be left out, such as a title
     #[arg(long)]
     pub strict: bool,
     /// Commit after this many rows, so that other writers wait less; a failure keeps those parts
@@ -38,17 +42,38 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
-    /// Prints the findings. With `--strict`, fails if one of them is a warning.
-    pub(super) fn report(self, findings: &[Finding], accepted: &[Remark]) -> Result<()> {
-        for finding in findings {
-            note(finding.line(accepted));
+    /// Fails if a finding is a refusal that the user has not accepted. Otherwise returns the notes.
+    pub(super) fn judge(self, findings: Vec<Finding>, options: &Options) -> Result<Vec<Finding>> {
+        let mut findings = merged(findings);
+        let open = |severity: Severity| {
+            let is_accepted = |it: &Finding| options.accept.iter().any(|kind| kind == it.kind);
+            findings.iter().filter(move |it| it.severity == severity && !is_accepted(it))
+        };
+
+        // A wrong layout is the cause of any refusal of the values.
+        let is_layout = open(Severity::Refusal).any(|it| it.columns.is_empty());
+        let refusals = open(Severity::Refusal).filter(|it| it.columns.is_empty() == is_layout);
+        let texts: Vec<String> =
+            refusals.take(REFUSALS_MAX).map(|it| format!("{}: {}", it.text(), it.advice)).collect();
+        ensure!(texts.is_empty(), "{}", texts.join("; "));
+
+        if let Some(omission) = open(Severity::Omission).next() {
+            ensure!(
+                !self.strict,
+                "{}: with --strict, that needs --accept {}",
+                omission.text(),
+                omission.kind
+            );
         }
-        let warnings = findings.iter().filter(|finding| finding.is_warning(accepted)).count();
-        ensure!(
-            !self.strict || warnings == 0,
-            "--strict allows no warning, and there {}",
-            if warnings == 1 { "is 1".to_owned() } else { format!("are {warnings}") }
-        );
+        findings.retain(|it| it.severity != Severity::Refusal);
+        Ok(findings)
+    }
+
+    /// Like [`Self::judge`], and prints the notes.
+    pub(super) fn report(self, findings: Vec<Finding>, options: &Options) -> Result<()> {
+        for finding in self.judge(findings, options)? {
+            note(format_args!("note: {}", finding.text()));
+        }
         Ok(())
     }
 }

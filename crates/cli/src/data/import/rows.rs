@@ -20,7 +20,6 @@ use super::report::{SHOWN_ROWS, advice_to_add, first_rows};
 use crate::data::files::column::Column;
 use crate::data::files::input::{Format, Input, name_of};
 use crate::data::files::plan::{Emit, Options, Plan};
-use crate::data::files::remarks::Finding;
 use crate::data::files::stamp::Stamp;
 use crate::data::files::{csv, json};
 
@@ -46,15 +45,12 @@ pub(super) struct RowFile {
     file: File,
     /// Taken before the first pass. All passes must read the same bytes.
     stamp: Stamp,
-    /// Warnings that no row causes: about the file's encoding, or about the table.
-    pub doubts: Vec<Finding>,
 }
 
 /// The result of a second pass that stores nothing.
 pub(super) struct Rehearsal {
     pub count: u64,
     pub first_rows: Vec<Vec<Value>>,
-    pub findings: Vec<Finding>,
     /// The bookmarks that the file's first rows match, in rising order.
     pub fitting: Vec<Bookmark>,
     pub last_skipped: Option<Vec<Value>>,
@@ -74,7 +70,7 @@ impl RowFile {
         if format == Some(Format::Tsv) {
             options.separator.get_or_insert(b'\t');
         }
-        let doubts = Vec::from_iter(input.doubt_about(options.encoding));
+        let wrong_encoding = input.doubt_about(options.encoding);
 
         let survey = || {
             let file = input.into_file()?;
@@ -86,6 +82,7 @@ impl RowFile {
             let survey = if is_json { json::survey } else { csv::survey };
             let mut plan = survey(&open, table, &options)?;
             options.check_columns(&plan.columns)?;
+            plan.findings.extend(wrong_encoding);
 
             let mut start = text(&file, options.encoding, "")?;
             start.fill_buf()?;
@@ -94,27 +91,25 @@ impl RowFile {
             Ok((file, stamp, plan))
         };
         let (file, stamp, plan) = survey().map_err(|error| refusal(&name, &error))?;
-        Ok(RowFile { name, options, plan, file, stamp, doubts })
+        Ok(RowFile { name, options, plan, file, stamp })
     }
 
     /// Makes the second pass.
-    fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<Vec<Finding>> {
+    fn read(&self, doing: &'static str, emit: Emit<'_>) -> Result<()> {
         let mut text = text(&self.file, self.options.encoding, doing)?;
-        let mut remarks = (self.plan.rows)(&mut text, emit)?;
-        self.stamp.check()?;
-        remarks.settle_dates();
-        Ok(self.doubts.iter().cloned().chain(remarks.findings(&self.plan.columns)).collect())
+        (self.plan.rows)(&mut text, emit)?;
+        Ok(self.stamp.check()?)
     }
 
     /// Calls `visit` with the line and the values of each row in `range`. A missing key of JSON
-    /// gives NULL. Returns the number of all rows, and the findings.
+    /// gives NULL. Returns the number of all rows.
     pub(super) fn each_row(
         &self,
         range: Range<u64>,
         visit: &mut dyn FnMut(u64, &[Value]) -> Result<()>,
-    ) -> Result<(u64, Vec<Finding>)> {
+    ) -> Result<u64> {
         let mut count = 0;
-        let findings = self.read("checking", &mut |line, row| {
+        self.read("checking", &mut |line, row| {
             if range.contains(&count) {
                 // Removes the booleans that stand before values with a default.
                 row.retain(|value| !matches!(value, Value::Boolean(_)));
@@ -123,7 +118,7 @@ impl RowFile {
             count += 1;
             Ok(())
         })?;
-        Ok((count, findings))
+        Ok(count)
     }
 
     pub(super) fn rehearse(&self, skipped: u64, bookmarks: &[Bookmark]) -> Result<Rehearsal> {
@@ -134,7 +129,7 @@ impl RowFile {
         let mut fitting = Vec::new();
         let mut last_skipped = None;
         let mut at = 0;
-        let (count, findings) = self.each_row(0..shown.end.max(hashed), &mut |_, row| {
+        let count = self.each_row(0..shown.end.max(hashed), &mut |_, row| {
             if shown.contains(&at) {
                 first_rows.push(row.to_vec());
             }
@@ -149,7 +144,7 @@ impl RowFile {
             }
             Ok(())
         })?;
-        Ok(Rehearsal { count, first_rows, findings, fitting, last_skipped })
+        Ok(Rehearsal { count, first_rows, fitting, last_skipped })
     }
 
     /// Returns the names of the columns, and rows as they look after SQLite's conversions.
@@ -172,7 +167,7 @@ impl RowFile {
         skipped: u64,
         part_rows: Option<u64>,
         sender: &mpsc::Sender<Batch>,
-    ) -> Result<Vec<Finding>> {
+    ) -> Result<()> {
         let send = |batch: &mut Batch| {
             if batch.lines.is_empty() {
                 return Ok(());
@@ -184,7 +179,7 @@ impl RowFile {
         let mut to_skip = skipped;
         let mut in_part = 0;
         let mut hasher = RowHasher::default();
-        let findings = self.read("inserting", &mut |line, row| {
+        self.read("inserting", &mut |line, row| {
             if part_rows.is_some() {
                 hasher.add(&self.plan.columns, row);
             }
@@ -215,8 +210,7 @@ impl RowFile {
             }
             Ok(())
         })?;
-        send(&mut batch)?;
-        Ok(findings)
+        send(&mut batch)
     }
 }
 
@@ -291,9 +285,6 @@ pub(super) fn advice(error: &anyhow::Error) -> String {
         ", or use --encoding windows-1252 or the like"
     } else if has(&[phrases::WAITED_TOO_LONG]) {
         ": commit in parts with --commit-every ROWS, or raise the setting timeouts.transaction"
-    } else if has(&["cannot store TEXT value", "cannot store REAL value", "datatype mismatch"]) {
-        ": --dry-run shows such values, with the options that read them, such as --null or \
-         --decimal"
     } else {
         ""
     };

@@ -1,9 +1,14 @@
 //! What an import or an export must know about a table of the cluster.
 
 use quire_base::sql::lexer::{self, is_any, quoted};
-use quire_client::{DriverError, Session, params};
+use quire_client::{DriverError, Session, Value, params};
 
-use crate::data::files::column::{Column, Kind};
+use super::definition;
+use crate::data::files::column::{Column, Kind, Sample};
+use crate::data::files::values::dates;
+
+/// Most rows in which the first value of a column is looked for.
+const SAMPLE_ROWS: usize = 10_000;
 
 #[derive(Default)]
 pub(crate) struct Table {
@@ -12,6 +17,8 @@ pub(crate) struct Table {
     pub quoted: String,
     /// The columns that an INSERT can fill. Empty if there is no such table.
     pub columns: Vec<Column>,
+    /// The CREATE TABLE, unless it is a view, a virtual table or a temporary one.
+    pub create: Option<String>,
     /// True when a constraint or a trigger can take a row away without an error.
     pub may_drop_rows: bool,
     pub replaces_rows: bool,
@@ -33,16 +40,15 @@ impl Table {
     pub(crate) async fn look_up(session: &mut Session, name: &str) -> Result<Table, DriverError> {
         let mut table = Table { name: name.to_owned(), quoted: quoted(name), ..Table::default() };
         for (schema, bare) in [(None, name), split_schema(name)] {
-            let sql = "SELECT name, type, dflt_value, [notnull] FROM pragma_table_info";
+            let sql = "SELECT name, type, dflt_value, [notnull], pk > 0 FROM pragma_table_info";
             let schema = schema.map(|schema| format!(", '{schema}'")).unwrap_or_default();
-            let found: Vec<(String, String, Option<String>, bool)> =
+            let found: Vec<(String, String, Option<String>, bool, bool)> =
                 session.query_as(&format!("{sql}(?{schema})"), params![bare]).await?;
-            for (name, declared, default, is_not_null) in found {
-                table.columns.push(Column {
-                    default,
-                    is_not_null,
-                    ..Column::new(&name, &declared)
-                });
+            for (name, declared, default, is_not_null, is_key) in found {
+                let column = Column::new(&name, &declared);
+                // NULL would become a new id.
+                let is_not_null = is_not_null || is_key && column.is_integer;
+                table.columns.push(Column { default, is_not_null, is_bare: !is_key, ..column });
             }
             if !table.columns.is_empty() {
                 table.read_definition(session).await?;
@@ -55,17 +61,18 @@ impl Table {
 
     /// Finds what `pragma_table_info` does not show.
     async fn read_definition(&mut self, session: &mut Session) -> Result<(), DriverError> {
-        const DEFINITIONS: &str = "SELECT type, sql FROM
-            (SELECT * FROM sqlite_temp_schema UNION ALL SELECT * FROM sqlite_schema)
+        const DEFINITIONS: &str = "SELECT type, sql, is_main FROM
+            (SELECT *, 0 AS is_main FROM sqlite_temp_schema UNION ALL SELECT *, 1 FROM sqlite_schema)
             WHERE tbl_name = ? COLLATE NOCASE AND type IN ('table', 'trigger', 'view')";
-        let found: Vec<(String, String)> =
+        let found: Vec<(String, String, bool)> =
             session.query_as(DEFINITIONS, params![&*self.name]).await?;
-        self.may_drop_rows = found.iter().any(|(kind, _)| kind == "trigger");
-        let is_view = found.iter().any(|(kind, _)| kind == "view");
+        self.may_drop_rows = found.iter().any(|(kind, ..)| kind == "trigger");
+        let is_view = found.iter().any(|(kind, ..)| kind == "view");
         self.columns.iter_mut().for_each(|column| column.may_lack_type = is_view);
 
-        let definition = found.iter().find(|(kind, _)| kind == "table");
-        let tokens: Vec<&str> = definition.iter().flat_map(|(_, sql)| lexer::tokens(sql)).collect();
+        let definition = found.iter().find(|(kind, ..)| kind == "table");
+        let tokens: Vec<&str> =
+            definition.iter().flat_map(|(_, sql, _)| lexer::tokens(sql)).collect();
         for pair in tokens.windows(2) {
             let is = |first, second| is_any(pair[0], &[first]) && is_any(pair[1], &[second]);
             self.replaces_rows |= is("CONFLICT", "REPLACE");
@@ -81,12 +88,52 @@ impl Table {
         self.is_only_index =
             is_searched && tokens.windows(2).any(|it| is_any(it[0], &["content"]) && it[1] == "=");
 
+        let is_virtual = tokens.get(1).is_some_and(|word| is_any(word, &["VIRTUAL"]));
+        let ordinary = definition.filter(|(.., is_main)| *is_main && !is_virtual);
+        self.create = ordinary.map(|(_, sql, _)| sql.clone());
+        match &self.create {
+            Some(create) => definition::read(create, &mut self.columns),
+            None => self.columns.iter_mut().for_each(|column| column.is_bare = false),
+        }
+
         // Outside of a STRICT table, ANY is an unknown type: SQLite turns `007` into 7.
         let mut options = tokens.iter().rev().take_while(|token| **token != ")");
         if !options.any(|token| is_any(token, &["STRICT"])) {
             for column in self.columns.iter_mut().filter(|it| is_any(&it.declared, &["ANY"])) {
                 column.kind = Kind::Loose;
             }
+        }
+        Ok(())
+    }
+
+    /// Finds the first value of each column whose reading depends on what it holds.
+    pub(super) async fn read_samples(&mut self, session: &mut Session) -> Result<(), DriverError> {
+        let is_open = |column: &&mut Column| {
+            !column.awaits_type
+                && (column.is_boolean || !matches!(column.kind, Kind::Number | Kind::Blob))
+        };
+        let open: Vec<&mut Column> = self.columns.iter_mut().filter(is_open).collect();
+        if open.is_empty() || self.create.is_none() {
+            return Ok(());
+        }
+
+        let first = |column: &&mut Column| {
+            format!(
+                "(SELECT iif(typeof(v) = 'text', substr(v, 1, 64), 0) FROM \
+                 (SELECT {} AS v FROM {} LIMIT {SAMPLE_ROWS}) WHERE +v != '' LIMIT 1)",
+                quoted(&column.name),
+                self.quoted
+            )
+        };
+        let query = format!("SELECT {}", open.iter().map(first).collect::<Vec<_>>().join(","));
+        let found = session.query(&query, params![]).await?.rows;
+        for (column, value) in open.into_iter().zip(found.iter().flatten()) {
+            column.sample = match value {
+                Value::Null => Sample::Missing,
+                Value::Text(text) if text.as_str().is_some_and(dates::is_readable) => Sample::Date,
+                Value::Text(_) => Sample::Text,
+                _ => Sample::Number,
+            };
         }
         Ok(())
     }

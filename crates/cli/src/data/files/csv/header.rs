@@ -8,7 +8,9 @@ use anyhow::{Result, bail, ensure};
 
 use super::table::CsvFile;
 use crate::data::files::column::{self, COLUMNS_MAX, Column, Finder};
+use crate::data::files::reading::unguarded;
 use crate::data::files::remarks::excerpt;
+use crate::data::files::values::is_data;
 
 pub(crate) struct Header<'a> {
     file: &'a CsvFile,
@@ -17,6 +19,8 @@ pub(crate) struct Header<'a> {
     finder: Finder,
     /// True when the file or the user names the fields.
     has_names: bool,
+    /// True when all columns of the table have names that an import has invented.
+    has_invented_names: bool,
     /// The name of each field as it is given. It may be empty.
     given: Vec<String>,
     /// The name of each field for a new table, and for `--ignore`.
@@ -29,46 +33,63 @@ impl<'a> Header<'a> {
         let mut given = options.columns.clone();
         let has_names = layout.has_header || !given.is_empty();
         if layout.has_header && given.is_empty() {
-            given = first.texts().map(str::to_owned).collect();
+            given = first.texts().map(|name| unguarded(name, options).to_owned()).collect();
         }
         given.resize(*width, String::new());
-        if options.number_names {
-            number_repeated(&mut given);
-        }
 
         let new_name = |(at, name): (usize, &String)| match name.trim() {
-            "" => format!("c{}", at + 1),
+            "" => invented_name(at),
             name => name.to_owned(),
         };
-        let names: Vec<String> = given.iter().enumerate().map(new_name).collect();
+        let mut names: Vec<String> = given.iter().enumerate().map(new_name).collect();
         options.check_ignored(&names)?;
-        Ok(Header { file, table, finder: Finder::new(table), has_names, given, names })
+        let finder = Finder::new(table);
+        // A table may have both `a` and ` a`.
+        let stays = |at: usize| {
+            let name = &given[at];
+            let is_own = table.iter().any(|column| column.name == *name);
+            options.ignores(name) || is_own && !given[..at].contains(name)
+        };
+        if options.columns.is_empty() {
+            number_repeated(&mut names, stays);
+        }
+
+        let is_invented = |column: &Column| (0..*width).any(|at| column.name == invented_name(at));
+        let has_invented_names = table.iter().all(is_invented);
+        Ok(Header { file, table, finder, has_names, has_invented_names, given, names })
     }
 
     fn by_name(&self, at: usize) -> Option<usize> {
-        self.finder.find(&self.given[at]).filter(|_| self.has_names)
+        let Header { finder, given, names, .. } = self;
+        if !self.has_names && !self.has_invented_names {
+            return None;
+        }
+        let is_renamed = given[at].trim() != names[at];
+        let as_given =
+            finder.find(&given[at]).filter(|_| !is_renamed || given[at].trim().is_empty());
+        as_given.or_else(|| finder.find(&names[at]))
     }
 
-    /// Returns the name of the column that a field is likely to fill, before the rows are read.
-    pub(crate) fn name(&self, at: usize) -> &str {
-        let column = self.table.get(self.by_name(at).unwrap_or(at));
-        column.map_or(&self.names[at], |column| &column.name)
+    /// Returns the fields that are left out if they are empty. Spreadsheets add such columns.
+    pub(crate) fn spare_fields(&self) -> Vec<usize> {
+        let is_needed = |at: usize| {
+            // Without a header, only its position says what a field of the next file means.
+            let is_by_position =
+                !self.has_names && !self.has_invented_names && at < self.table.len();
+            self.by_name(at).is_some() || is_by_position || !self.has_names && self.table.is_empty()
+        };
+        (0..self.file.width)
+            .filter(|at| self.given[*at].trim().is_empty() && !is_needed(*at))
+            .collect()
     }
 
     /// Returns the positions of the fields that are stored, and their columns.
-    pub(crate) fn columns(
-        &self,
-        has_values: impl Fn(usize) -> bool,
-    ) -> Result<(Vec<usize>, Vec<Column>)> {
-        let Header { file, table, has_names, given, names, .. } = self;
+    pub(crate) fn columns(&self, left_out: &[usize]) -> Result<(Vec<usize>, Vec<Column>)> {
+        let Header { file, table, has_names, names, .. } = self;
         let CsvFile { options, first, .. } = file;
 
-        // Spreadsheets add columns with neither a name nor a value.
-        let is_spare = |at: usize| {
-            let is_needed = if *has_names { self.by_name(at).is_some() } else { at < table.len() };
-            given[at].trim().is_empty() && !has_values(at) && !is_needed
-        };
-        let is_stored = |at: &usize| !is_spare(*at) && !options.ignores(&names[*at]);
+        let is_stored =
+            |at: &usize| left_out.binary_search(at).is_err() && !options.ignores(&names[*at]);
         let fields: Vec<usize> = (0..file.width).filter(is_stored).collect();
         ensure!(
             fields.len() <= COLUMNS_MAX,
@@ -78,16 +99,15 @@ impl<'a> Header<'a> {
         ensure!(!fields.is_empty() || first.width() == 0, "the file has no column to store");
 
         let has_all_columns = fields.len() == table.len();
-        let may_go_by_position = options.columns.is_empty() && (options.header || !has_names);
+        let is_nameless = !has_names && !self.has_invented_names;
+        let may_go_by_position = options.columns.is_empty() && (options.header || is_nameless);
         let mut columns = Vec::new();
         let mut taken = HashSet::new();
         for (position, &at) in fields.iter().enumerate() {
             let by_position = (may_go_by_position && has_all_columns).then_some(position);
             let column = match self.by_name(at).or(by_position) {
                 Some(found) => Column { default: None, ..options.retyped(&table[found])? },
-                None if table.is_empty() => {
-                    Column::new(&names[at], options.type_of(&names[at]).unwrap_or("TEXT"))
-                }
+                None if table.is_empty() => options.new_column(&names[at]),
                 None => bail!(self.unknown(at, has_all_columns)),
             };
             if !taken.insert(column.name.to_ascii_lowercase()) {
@@ -98,21 +118,19 @@ impl<'a> Header<'a> {
         Ok((fields, columns))
     }
 
-    /// Returns each name of the header that may not mean its column, with that column's position.
-    pub(super) fn doubtful_names(
-        &self,
-        fields: &[usize],
-        columns: &[Column],
-    ) -> Vec<(usize, String)> {
-        let names = fields.iter().map(|at| self.given[*at].clone()).enumerate();
-        names.filter(|(at, name)| column::may_differ(name, &columns[*at].name)).collect()
-    }
-
     /// Describes a field that has no column in the table.
     fn unknown(&self, at: usize, has_all_columns: bool) -> String {
         let CsvFile { options, first, .. } = self.file;
         let name = excerpt(&self.names[at]);
         let columns = column::names(self.table);
+        if !self.has_names && self.has_invented_names {
+            let name = &self.names[at];
+            return format!(
+                "the table has no column {name} for the values of field {}: add it with ALTER TABLE, \
+                 or leave them out with --ignore {name}",
+                at + 1
+            );
+        }
         if !self.has_names {
             return format!(
                 "{}, but the table has {} ({columns}): name those of the file with --columns",
@@ -141,28 +159,47 @@ impl<'a> Header<'a> {
         if !options.columns.is_empty() {
             return format!("--columns names the column {name} twice");
         }
-
-        let has_twins = self.given.iter().filter(|it| it.trim().eq_ignore_ascii_case(name)).count();
-        let numbers = if has_twins > 1 { "--number-names to add _2, or " } else { "" };
         format!(
-            "line {} names the column {name} twice: use {numbers}--columns to rename the file's \
-             columns",
+            "line {} names the column {name} twice: use --columns to rename the file's columns",
             first.line
         )
     }
 }
 
-/// Adds a number to each name that an earlier field has, in any letter case.
-fn number_repeated(names: &mut [String]) {
-    let key = |name: &str| name.trim().to_ascii_lowercase();
-    let mut taken: HashSet<String> = names.iter().map(|name| key(name)).collect();
+fn invented_name(at: usize) -> String {
+    format!("c{}", at + 1)
+}
+
+/// Adds a number to each name that an earlier field has, in any letter case, unless it `stays`.
+fn number_repeated(names: &mut [String], stays: impl Fn(usize) -> bool) {
+    let mut taken: HashSet<String> = names.iter().map(|name| name.to_ascii_lowercase()).collect();
     let mut seen = HashSet::new();
     // More columns than this are refused later.
-    for name in names.iter_mut().filter(|name| !name.trim().is_empty()).take(2 * COLUMNS_MAX) {
-        if seen.insert(key(name)) {
+    for (at, name) in names.iter_mut().enumerate().take(2 * COLUMNS_MAX) {
+        if seen.insert(name.to_ascii_lowercase()) || stays(at) {
             continue;
         }
-        let mut numbered = (2_u32..).map(|number| format!("{}_{number}", name.trim()));
-        *name = numbered.find(|new| taken.insert(key(new))).unwrap_or_default();
+        let mut numbered = (2_u32..).map(|number| format!("{name}_{number}"));
+        *name = numbered.find(|new| taken.insert(new.to_ascii_lowercase())).unwrap_or_default();
     }
+}
+
+/// True when a field has the text of a header's field, in any letter case. Joined files repeat
+/// their header, with its byte order mark.
+pub(super) fn repeats(field: &str, name: &str) -> bool {
+    let is_edge = |c: char| c == '"' || c.is_whitespace() || quire_text::is_invisible(c);
+    let field = field.trim_matches(is_edge);
+    let name = name.trim_matches(is_edge);
+    field.eq_ignore_ascii_case(name)
+        || !name.is_ascii() && field.to_lowercase() == name.to_lowercase()
+}
+
+/// Counts the names that are words. A row that repeats two of those is no data.
+pub(super) fn count_words<'a>(names: impl Iterator<Item = &'a str>) -> usize {
+    names.filter(|name| name.contains(char::is_alphabetic) && !is_data(name.trim())).count()
+}
+
+/// True for a name that a header can have without quotes.
+pub(super) fn is_word(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_')
 }

@@ -6,22 +6,20 @@ use anyhow::{Result, bail};
 
 use quire_base::sql::lexer::is_any;
 
+use super::header::repeats;
 use super::records::{Record, Records};
 use crate::data::files::column::{Column, Finder};
-use crate::data::files::field::{NULL, repeats};
+use crate::data::files::field::NULL;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::{Remark, excerpt};
-use crate::data::files::values::spelling::{self, Decimal};
+use crate::data::files::remarks::{self, Remark, excerpt};
+use crate::data::files::values::numbers::{self, Decimal};
+use crate::data::files::values::{dates, is_data, is_gap};
 
 pub(crate) const SEPARATORS: [u8; 4] = *b",\t;|";
 
 const SAMPLE_BYTES: u64 = 1 << 20;
 const SAMPLE_ROWS: usize = 100;
 const TITLE_ROWS_MAX: usize = 30;
-
-/// What people write for a missing number or date.
-const GAPS: [&str; 12] =
-    ["", "-", "?", "NA", "N/A", "n/a", "#N/A", "NULL", "null", "None", "NaN", "nan"];
 
 pub(super) struct Layout {
     pub separator: u8,
@@ -30,8 +28,10 @@ pub(super) struct Layout {
     pub has_header: bool,
     /// The rows above the header that are skipped, although the user has not asked for it.
     pub titles: Vec<Record>,
-    /// The warning if `has_header` is a guess that the first rows speak against.
+    /// The refusal if `has_header` is a guess that the first rows speak against.
     pub doubt: Option<Remark>,
+    /// The row below the header, if it has words where all later rows have numbers.
+    pub units: Option<Record>,
     /// True when the separator is a guess, and may be the decimal comma of the only column.
     pub may_split_numbers: bool,
 }
@@ -75,6 +75,7 @@ pub(super) fn detect(
     let is_guess = !options.header && !options.no_header;
     Ok(Layout {
         doubt: sample.doubt(titles, has_header, options).filter(|_| is_guess),
+        units: sample.units(titles + 1).filter(|_| has_header && options.skip_first == 0),
         may_split_numbers: given.is_none()
             && options.decimal == Some(Decimal::Comma)
             && sample.may_split_numbers(titles + usize::from(has_header)),
@@ -120,21 +121,15 @@ fn choose(mut samples: Vec<Sample<'_>>) -> Result<Sample<'_>> {
     bail!("the separator may be {}: name it with --separator", names.join(" or "))
 }
 
-/// True for a number or a date. Few columns have such a name.
-pub(crate) fn is_data(text: &str) -> bool {
-    [Decimal::Point, Decimal::Comma].iter().any(|it| spelling::number(text, Some(*it)).is_some())
-        || spelling::is_date(text)
-}
-
 /// True when a row ends with numbers or dates in order, and has no others: `size,36,38,40`.
 fn ends_with_series(row: &Record, next: &Record) -> bool {
     let series: Vec<&str> = row.filled().skip_while(|text| !is_data(text)).collect();
     if series.len() < 2 {
         return false;
     }
-    if series.iter().all(|text| spelling::is_date(text)) {
+    if series.iter().all(|text| dates::is_date(text)) {
         // Two dates may be the start and the end of something.
-        return series.len() > 2 || !next.filled().any(spelling::is_date);
+        return series.len() > 2 || !next.filled().any(dates::is_date);
     }
 
     let parse = |text: &&str| text.replacen(',', ".", 1).parse::<f64>().ok();
@@ -234,7 +229,7 @@ impl<'a> Sample<'a> {
     fn may_split_numbers(&self, first: usize) -> bool {
         let is_number = |row: &Record| {
             let text = row.texts().collect::<Vec<_>>().join(",");
-            spelling::number(&text, Some(Decimal::Comma)).is_some()
+            numbers::parse(&text, Decimal::Comma).is_some()
         };
         let rows = self.rows.get(first..).unwrap_or_default();
         self.separator == b',' && self.width == 2 && !rows.is_empty() && rows.iter().all(is_number)
@@ -280,13 +275,32 @@ impl<'a> Sample<'a> {
         is_full && !first.filled().any(is_data) && !others.is_empty() && others.iter().all(is_spare)
     }
 
-    /// Returns a warning if row `at` looks like the opposite of what it was taken for.
+    /// Returns row `at` if it has no data, and most of its words stand above nothing but data.
+    fn units(&self, at: usize) -> Option<Record> {
+        let (row, others) = self.rows.get(at..)?.split_first()?;
+        let is_unit = |field: &usize| {
+            let word = row.field(*field).0.trim();
+            let below = others.iter().map(|other| other.field(*field).0.trim());
+            let mut values = below.filter(|text| !text.is_empty() && !is_gap(text)).peekable();
+            !word.is_empty() && !is_gap(word) && values.peek().is_some() && values.all(is_data)
+        };
+        // A code such as `12a` has a digit first, and a unit such as `m2` has not.
+        let is_value = |text: &str| {
+            is_data(text) || text.starts_with(|c: char| c.is_ascii_digit() || c == '<')
+        };
+        let units = (0..row.width()).filter(is_unit).count();
+        let words = row.filled().filter(|word| !is_gap(word)).count();
+        let is_like_units = row.width() > 1 && 2 * units > words && !row.filled().any(is_value);
+        (is_like_units && !row.is_ruler()).then(|| row.clone())
+    }
+
+    /// Returns a refusal if row `at` looks like the opposite of what it was taken for.
     fn doubt(&self, at: usize, has_header: bool, options: &Options) -> Option<Remark> {
         let (first, others) = self.rows.get(at..)?.split_first()?;
         if !has_header {
             let is_like_header =
                 ends_with_series(first, others.first()?) || has_own_years(first, others);
-            return is_like_header.then_some(Remark::NoHeader);
+            return is_like_header.then_some(remarks::NO_HEADER);
         }
 
         // A name seldom comes again in its own column, unless the whole header does.
@@ -296,29 +310,29 @@ impl<'a> Sample<'a> {
             same > 0 && same < first.filled().count()
         };
         // Such a word may stand in place of a number, and so may `<5`.
-        let is_gap = |field: usize| {
+        let is_missing = |field: usize| {
             let text = first.field(field).0.trim();
-            GAPS.contains(&text) || spelling::is_like_number(text)
+            text.is_empty() || is_gap(text) || is_data(text.trim_start_matches(['<', '>']))
         };
-        let heads_data = || (0..first.width()).any(|it| !is_gap(it) && self.heads_data(at, it));
+        let heads_data = || (0..first.width()).any(|it| !is_missing(it) && self.heads_data(at, it));
         // `--columns` may rename a header, or name the columns of a file without one. A value can
         // be the name of its column, as in `1001,Paid,19.99`.
         if !options.columns.is_empty() && self.named(first) < first.filled().count() {
-            return (first.filled().any(is_data) || !heads_data()).then_some(Remark::Header);
+            return (first.filled().any(is_data) || !heads_data()).then_some(remarks::HEADER);
         }
 
         // The index of a data frame has no name either.
         let first_named = usize::from(self.begins_with_index());
         let lacks_a_value =
-            (first_named..first.width()).any(|it| is_gap(it) && self.has_data_below(at, it));
+            (first_named..first.width()).any(|it| is_missing(it) && self.has_data_below(at, it));
         let has_null = first.filled().any(|name| name == NULL || options.means_null(name, ""));
         let is_like_data = others.iter().any(repeats_a_name)
             || lacks_a_value
-            || first.filled().any(|name| GAPS.contains(&name))
+            || first.filled().any(is_gap)
             || (0..first.width()).any(|field| is_like_values(first, others, field));
 
         let is_unproven = self.table.is_empty() && !options.as_sqlite3;
-        (is_unproven && (has_null || is_like_data && !heads_data())).then_some(Remark::Header)
+        (is_unproven && (has_null || is_like_data && !heads_data())).then_some(remarks::HEADER)
     }
 
     /// Counts the rows above the header. Such a row fills at most half of the columns.

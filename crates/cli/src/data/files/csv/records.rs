@@ -53,9 +53,18 @@ impl Record {
         last.map_or(0, |last| last + 1)
     }
 
-    /// True for more NUL bytes than a value is likely to have.
+    /// True for more NUL bytes than a value without quotes is likely to have.
     pub(crate) fn has_zeros(&self) -> bool {
-        self.text.contains("\0\0\0\0\0\0\0\0")
+        const ZEROS: &str = "\0\0\0\0\0\0\0\0";
+        let mut fields = (0..self.width()).map(|at| self.field(at));
+        self.text.as_bytes().contains(&0)
+            && fields.any(|(text, is_quoted)| !is_quoted && text.contains(ZEROS))
+    }
+
+    /// True for the line below the header of a table in Markdown, or of a database's shell.
+    pub(super) fn is_ruler(&self) -> bool {
+        let has_quotes = self.ends.iter().any(|(_, is_quoted)| *is_quoted);
+        !has_quotes && self.filled().next().is_some() && self.filled().all(is_dashes)
     }
 
     /// True when a field without quotes around it contains one. A writer of CSV would enclose it.
@@ -321,6 +330,10 @@ impl<'a> Records<'a> {
         let is_like_null = self.options.escapes && !is_null && text[start..] == *b"\\N";
         Ok((is_quoted || is_like_null, is_last))
     }
+}
+
+pub(super) fn is_dashes(text: &str) -> bool {
+    text.len() > 1 && text.chars().all(|c| "-=:+".contains(c))
 }
 
 fn after_closing_quote(mut raw: &[u8], quote: u8) -> Option<&[u8]> {

@@ -1,38 +1,44 @@
-//! The rows of data in a CSV file: without its title, header, empty rows and last notes.
+//! The rows of data in a CSV file: without its title, header, empty rows, totals and last notes.
 //!
 //! *Invariant*: a row that has a value beyond the last column, or that lacks a column, is refused
 //! unless the user has allowed it.
 
 use std::io::BufRead;
-use std::ops::Range;
 
 use anyhow::{Result, anyhow, bail};
 
 use quire_text::Line;
 
+use super::footer::{self, Footer};
+use super::header::{self, repeats};
 use super::layout::{self, Layout, separator_name};
 use super::records::{Record, Records};
-use super::skipped::{self, is_note, is_ruler};
-use super::totals::Totals;
-use crate::data::files::column::Column;
-use crate::data::files::field;
+use crate::data::files::column::{Column, Kind};
+use crate::data::files::field::{self, Notation};
 use crate::data::files::plan::{Open, Options};
-use crate::data::files::remarks::{Remark, Remarks};
+use crate::data::files::remarks::{self, Remarks};
+use crate::data::files::values::is_data;
 
 /// Most rows at the end of a file that are taken for notes.
-const NOTES_MAX: usize = 30;
+pub(super) const NOTES_MAX: usize = 30;
 
-type Visit<'a> = &'a mut dyn FnMut(&Record, &mut Remarks) -> Result<()>;
+pub(super) type Visit<'a> = &'a mut dyn FnMut(&Record) -> Result<()>;
 
 pub(super) struct CsvFile {
     pub layout: Layout,
     pub options: Options,
     /// The header, or else the first row. It has no fields if the file is empty.
     pub first: Record,
+    /// The row after the header, or else the first row.
+    pub first_data: Record,
+    /// True when quotes stand around values that no export would put in quotes.
+    pub quotes_by_habit: bool,
+    /// False when the only column cannot hold NULL, so that an empty line is no row.
+    takes_empty_lines: bool,
     /// Number of columns.
     pub width: usize,
     /// Number of columns without the nameless ones at the end of the header.
-    width_min: usize,
+    pub width_min: usize,
     /// The line at which `--skip-last` begins.
     end_line: u64,
 }
@@ -41,11 +47,18 @@ impl CsvFile {
     pub(crate) fn new(open: Open<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
         let layout = layout::detect(&mut *open()?, table, options)?;
         let mut first = Record::default();
+        let mut first_data = Record::default();
         {
             let mut input = open()?;
             let mut records = Records::new(&mut *input, layout.separator, options);
             records.skip_to(layout.first_line)?;
             while records.read(&mut first)? && first.is_empty() {}
+            first_data.clone_from(&first);
+            // The first pass reports an error of this row.
+            while layout.has_header
+                && records.read(&mut first_data).unwrap_or(false)
+                && first_data.is_empty()
+            {}
         }
         if first.is_empty() && !options.all_rows {
             first = Record::default();
@@ -71,12 +84,20 @@ impl CsvFile {
             0 => (first.width(), first.width()),
             given => (given, given),
         };
-        let options = Options {
-            trim: options.trim || is_padded(&first, &layout, options),
-            quotes_all: quotes_all(&first, &layout),
-            ..options.clone()
+        let options = Options { quotes_all: quotes_all(&first, &layout), ..options.clone() };
+        let takes_empty_lines =
+            !matches!(table, [column] if column.is_not_null && column.kind != Kind::Text);
+        let mut file = CsvFile {
+            layout,
+            options,
+            first,
+            first_data,
+            quotes_by_habit: false,
+            takes_empty_lines,
+            width,
+            width_min,
+            end_line,
         };
-        let mut file = CsvFile { layout, options, first, width, width_min, end_line };
         if file.options.pad && file.options.columns.is_empty() {
             file.width = file.widest(&mut *open()?)?;
         }
@@ -105,7 +126,6 @@ impl CsvFile {
         if self.end_line != u64::MAX {
             all.push(format!("skipped all from line {}", self.end_line));
         }
-        all.extend(self.options.trim.then(|| "blanks around values removed".to_owned()));
         all
     }
 
@@ -125,39 +145,82 @@ impl CsvFile {
         Ok(())
     }
 
-    /// Calls `visit` with each row of data.
-    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: Visit<'_>) -> Result<Remarks> {
+    /// Returns how a field is written.
+    #[inline]
+    pub(super) fn notation(&self, (text, is_quoted): (&str, bool)) -> Notation {
+        if !is_quoted {
+            Notation::Bare
+        } else if self.options.quotes_all {
+            Notation::AlwaysQuoted
+        } else if self.quotes_by_habit || field::needs_quotes(text, self.layout.separator) {
+            Notation::Quoted
+        } else {
+            Notation::MarkedText
+        }
+    }
+
+    /// Returns those of `fields` that no row fills.
+    pub(super) fn empty_fields(
+        &self,
+        open: Open<'_>,
+        mut fields: Vec<usize>,
+    ) -> Result<Vec<usize>> {
+        let is_empty = |record: &Record, at: usize| record.field(at).0.trim().is_empty();
+        fields.retain(|at| is_empty(&self.first_data, *at));
+        if !fields.is_empty() {
+            self.scan(&mut *open()?, &mut |record| {
+                fields.retain(|at| is_empty(record, *at));
+                Ok(())
+            })?;
+        }
+        Ok(fields)
+    }
+
+    /// Reads up to the first row of data, and remarks on what stands there.
+    fn skip_head(&self, records: &mut Records<'_>, remarks: &mut Remarks) -> Result<()> {
         let CsvFile { layout, options, first, .. } = self;
-        let mut records = Records::new(input, layout.separator, options);
-        let mut record = Record::default();
-        let mut remarks = Remarks::default();
         for title in &layout.titles {
-            remarks.add(Remark::Title, None, title.line, &title.shown());
+            remarks.add(remarks::TITLE, title.line, &title.shown());
         }
         if layout.may_split_numbers {
-            remarks.add(Remark::Separator, None, first.line, "");
+            remarks.add(remarks::SEPARATOR, first.line, "");
         }
         if let Some(doubt) = layout.doubt {
-            remarks.add(doubt, None, first.line, &first.shown());
+            remarks.add(doubt, first.line, &first.shown());
         }
 
+        let mut record = Record::default();
         records.skip_to(layout.first_line)?;
         if layout.has_header {
             records.read(&mut record)?;
             if let Some(name) = options.moved_name(first.texts()) {
-                remarks.add(Remark::MovedName, None, first.line, name);
+                remarks.add(remarks::MOVED_NAME, first.line, name);
             }
         }
-        skipped::first_rows(&mut records, options.skip_first, &mut remarks)?;
+
+        let mut skipped = 0;
+        while skipped < options.skip_first && records.read(&mut record)? {
+            if !record.is_empty() {
+                skipped += 1;
+                remarks.add(remarks::SKIPPED_LINE, record.line, &record.shown());
+            }
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with each row of data.
+    pub(crate) fn scan(&self, input: &mut dyn BufRead, visit: Visit<'_>) -> Result<Remarks> {
+        let CsvFile { layout, options, first, .. } = self;
+        let mut records = Records::new(input, layout.separator, options);
+        let mut remarks = Remarks::default();
+        self.skip_head(&mut records, &mut remarks)?;
 
         let may_repeat = layout.has_header && !options.all_rows;
-        let is_telling = field::is_telling(first.texts());
+        let header_words = if may_repeat { header::count_words(first.texts()) } else { 0 };
+        let mut record = Record::default();
+        let mut footer = Footer::new(self);
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
-        let mut totals = Totals::default();
-        let mut notes: Option<Range<u64>> = None;
-        let mut first_width = None;
-        let mut is_uneven = false;
         while records.line() < self.end_line && records.read(&mut record)? {
             let line = record.line;
             let width = record.width();
@@ -165,72 +228,54 @@ impl CsvFile {
                 if (width, self.width) == (1, 1) && !options.keeps_text {
                     gap.get_or_insert(line);
                 } else if width > 1 || self.width == 1 {
-                    remarks.add(Remark::EmptyRow, None, line, "");
+                    remarks.add(remarks::EMPTY_ROW, line, "");
                 }
+                footer.add_empty_row();
                 continue;
             }
             for line in gap.take().unwrap_or(line)..line {
-                // With escapes, an empty field is the empty text.
-                if !options.escapes {
-                    remarks.add(Remark::NullRow, None, line, "");
+                if self.takes_empty_lines && !footer::is_end_mark(&record) {
+                    // With escapes, an empty field is the empty text.
+                    if !options.escapes {
+                        remarks.add(remarks::NULL_ROW, line, "");
+                    }
+                    footer.add(&Record::empty(line), &mut remarks, visit)?;
                 }
-                visit(&Record::empty(line), &mut remarks)?;
             }
 
-            if width != self.width {
-                let is_short = width < self.width_min && !options.pad;
-                if is_short || record.used_width() > self.width {
-                    // Notes stand below rows. Without any, the short lines are the data.
-                    let notes =
-                        first_width.and_then(|_| self.lines_of_notes(&record, &mut records));
-                    return Err(self.wrong_width(&record, notes));
-                }
+            if !footer.has_rows() && !options.all_rows && record.is_ruler() {
+                remarks.add(remarks::SKIPPED_LINE, line, &record.shown());
+                continue;
             }
-            if may_repeat && self.has_names_of_header(&record) {
-                if is_telling {
+            if header_words > 0 && self.has_names_of_header(&record) {
+                if header_words > 1 {
                     self.check_order_of_header(&record)?;
-                    remarks.add(Remark::RepeatedHeader, None, line, "");
+                    footer.end_table(&mut remarks);
+                    remarks.add(remarks::REPEATED_HEADER, line, "");
                     continue;
                 }
-                remarks.add(Remark::LikeHeader, None, line, &record.shown());
+                remarks.add(remarks::LIKE_HEADER, line, &record.shown());
             }
 
-            if first_width.is_none() && is_ruler(&record) {
-                remarks.add(Remark::Ruler, None, line, "");
+            let is_short =
+                width < self.width_min && !options.pad && !footer.takes_for_note(&record);
+            if is_short || width > self.width && record.used_width() > self.width {
+                // Notes stand below rows. Without any, the short lines are the data.
+                let notes =
+                    self.lines_of_notes(&record, &mut records).filter(|_| footer.has_rows());
+                return Err(self.wrong_width(&record, notes));
             }
-            is_uneven |= *first_width.get_or_insert(width) != width;
             self.remark_on(&record, &mut remarks);
-            totals.add(&record);
-            // A spreadsheet pads a note below the table with empty fields.
-            notes = match notes {
-                _ if self.width == 1 || record.used_width() > 1 => None,
-                Some(lines) => Some(lines.start..line + 1),
-                None => is_note(record.field(0).0).then_some(line..line + 1),
-            };
-            visit(&record, &mut remarks)?;
+            footer.add(&record, &mut remarks, visit)?;
         }
+        footer.end_table(&mut remarks);
 
         self.check_not_split(&record)?;
-        for line in gap.map_or(0..0, |gap| gap..record.line + 1) {
-            remarks.add(Remark::EmptyRow, None, line, "");
-        }
-        let width_min = match first_width {
-            _ if options.pad => 1,
-            // If several short lines are all that the file has, they may be its rows.
-            None if options.skip_last > 1 => self.width_min.min(2),
-            _ => self.width_min,
-        };
-        let totals_line = totals.line;
-        skipped::last_lines(&mut records, width_min, totals, &mut remarks);
-        for line in notes.unwrap_or_default() {
-            remarks.add(Remark::Footnotes, None, line, "");
-        }
-        if let Some(line) = totals_line {
-            remarks.add(Remark::Totals, None, line, "");
-        }
-        // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
-        if is_uneven {
-            remarks.change(Remark::EmptyFields, (!options.pad).then_some(Remark::UnevenRows));
+        // After a stray quote, the other lines that the user leaves out cannot be shown.
+        while records.read(&mut record).unwrap_or(false) {
+            if !record.is_empty() {
+                remarks.add(remarks::SKIPPED_LINE, record.line, &record.shown());
+            }
         }
         Ok(remarks)
     }
@@ -238,24 +283,25 @@ impl CsvFile {
     /// Adds the remarks about the shape of one row.
     fn remark_on(&self, record: &Record, remarks: &mut Remarks) {
         let CsvFile { layout, options, first, width, .. } = self;
-        if record.width() > *width || record.width() < *width && !options.pad {
-            remarks.add(Remark::EmptyFields, None, record.line, "");
+        if record.has_zeros() {
+            remarks.add(remarks::ZEROS, record.line, "");
         }
 
         let is_widened = *width > first.width() && options.columns.is_empty();
         if is_widened && layout.has_header && record.used_width() > first.width() {
-            remarks.add(Remark::LongRows, None, record.line, "");
+            remarks.add(remarks::LONG_ROWS, record.line, "");
         }
 
         if record.spans_lines
-            && let Some(text) = record.texts().find(|text| self.holds_rows(text))
+            && let Some(text) =
+                record.texts().find(|text| holds_rows(text, layout.separator, *width))
         {
-            remarks.add(Remark::MergedRows, None, record.line, text);
+            remarks.add(remarks::MERGED_ROWS, record.line, text);
         }
     }
 
     fn repeats_header(&self, record: &Record) -> bool {
-        self.first.texts().enumerate().all(|(at, name)| field::repeats(record.field(at).0, name))
+        self.first.texts().enumerate().all(|(at, name)| repeats(record.field(at).0, name))
     }
 
     /// True when a row has the names of the header, in any order.
@@ -275,15 +321,9 @@ impl CsvFile {
         Ok(())
     }
 
-    /// True for a text as two stray quotes in one column would leave it.
-    fn holds_rows(&self, text: &str) -> bool {
-        let separators = text.matches(char::from(self.layout.separator)).count();
-        separators > 0 && separators == text.matches('\n').count() * (self.width - 1)
-    }
-
     /// Returns the refusal of a row, with the option that fits it. `notes` is the number of lines
     /// from there to the end, if they may be notes.
-    fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
+    pub(super) fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
         let options = &self.options;
         let is_bare = |at: &usize| !record.field(*at).1;
         let bare = || (0..record.width()).filter(is_bare).map(|at| record.field(at).0.trim());
@@ -307,7 +347,7 @@ impl CsvFile {
             let skip =
                 format!("--skip-last {} if the file ends with notes", lines + options.skip_last);
             let pad = "--pad if values are missing and the file is not cut short";
-            if is_note(record.field(0).0) {
+            if footer::is_prose(record.field(0).0) {
                 format!("use {skip}, or {pad}")
             } else {
                 format!("use {pad}, or {skip}")
@@ -335,7 +375,7 @@ impl CsvFile {
                 let lines = last - record.line + 1;
                 // Short lines that outnumber the rows above them are rather the data.
                 let are_few = self.first.line + lines < record.line;
-                return (are_few || is_note(record.field(0).0)).then_some(lines);
+                return (are_few || footer::is_prose(record.field(0).0)).then_some(lines);
             }
             if !next.is_empty() {
                 if next.width() >= self.width_min {
@@ -355,19 +395,17 @@ impl CsvFile {
     }
 }
 
-/// True when blanks around names, or after each separator, show that such blanks are layout.
-fn is_padded(first: &Record, layout: &Layout, options: &Options) -> bool {
-    if layout.has_header {
-        let mut fields = (0..first.width()).map(|at| first.field(at));
-        return fields.any(|(name, is_quoted)| !is_quoted && name.trim() != name);
-    }
-    !options.as_sqlite3 && first.width() > 2 && first.texts().skip(1).all(|it| it.starts_with(' '))
+/// True for a text as two stray quotes in one column would leave it. In prose, a blank follows a comma.
+pub(super) fn holds_rows(text: &str, separator: u8, width: usize) -> bool {
+    let parts = text.split(char::from(separator)).skip(1);
+    let separators = parts.filter(|part| !part.starts_with(char::is_whitespace)).count();
+    separators > 0 && separators == text.matches('\n').count() * (width - 1)
 }
 
 /// True when the first row has quotes around all fields, also around one that needs none.
 fn quotes_all(first: &Record, layout: &Layout) -> bool {
     let needs_none = |text: &str| {
-        if layout.has_header { field::is_word(text) } else { layout::is_data(text) }
+        if layout.has_header { header::is_word(text) } else { is_data(text) }
     };
     (0..first.used_width()).all(|at| first.field(at).1) && first.texts().any(needs_none)
 }
@@ -399,7 +437,7 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
 /// True when `record` has each text of `other` as often as that, at any positions. Empty fields may
 /// differ in number.
 fn has_all(record: &Record, other: &Record) -> bool {
-    let count = |of: &Record, text: &str| of.texts().filter(|it| field::repeats(text, it)).count();
+    let count = |of: &Record, text: &str| of.texts().filter(|it| repeats(text, it)).count();
     other.texts().all(|text| match count(record, text) {
         0 => false,
         times => text.is_empty() || times == count(other, text),

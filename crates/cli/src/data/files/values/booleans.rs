@@ -1,12 +1,14 @@
-//! The user's words for true and false.
+//! The words for true and false.
 //!
-//! *Invariant*: they change only a column that is BOOLEAN, or that the user has named. `NO` may be a
-//! country, and `2` an amount.
+//! *Invariant*: any but `true` and `false` change only a column that is BOOLEAN, or that the user
+//! has named. `NO` may be a country, and `2` an amount.
 
-use quire_client::Value;
+use quire_base::sql::lexer::is_any;
 
 use crate::data::files::column::Column;
-use crate::data::files::remarks::Remark;
+
+const TRUE_WORDS: [&str; 5] = ["true", "yes", "y", "t", "on"];
+const FALSE_WORDS: [&str; 5] = ["false", "no", "n", "f", "off"];
 
 /// One value of `--booleans`.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,7 +50,7 @@ impl Booleans {
         is_for_same && other.value_of(&self.yes) == Some(false)
     }
 
-    fn value_of(&self, text: &str) -> Option<bool> {
+    pub(crate) fn value_of(&self, text: &str) -> Option<bool> {
         // pandas writes 2.0 in a column that has a gap.
         let is = |word: &str| {
             word.eq_ignore_ascii_case(text)
@@ -62,24 +64,24 @@ fn number(text: &str) -> Option<i64> {
     text.strip_suffix(".0").or(text.strip_suffix(",0")).unwrap_or(text).parse().ok()
 }
 
-/// Reads one of the words, or an integer that could be mistaken for one. Returns `None` for all else.
-#[inline]
-pub(crate) fn read(
-    text: &str,
-    column: &Column,
-    all: &[Booleans],
-) -> Option<(Value, Option<Remark>)> {
-    // The words for one column hide those for all.
+/// Returns the user's words for a column. Those that name it hide those for all columns.
+pub(crate) fn given_for(column: &Column, all: &[Booleans]) -> Vec<Booleans> {
     let is_named = all.iter().any(|it| it.names(&column.name));
-    let own = || all.iter().filter(|it| it.is_for(column) && it.column.is_some() == is_named);
-    own().next()?;
-    if let Some(boolean) = own().find_map(|it| it.value_of(text)) {
-        return Some((Value::Integer(boolean.into()), None));
-    }
+    let own = all.iter().filter(|it| it.is_for(column) && it.column.is_some() == is_named);
+    own.cloned().collect()
+}
 
-    // With `1/2`, a 0 that means "no answer" would pass for false.
-    let other = number(text)?;
-    let has_codes = own().any(|it| number(&it.yes).or(number(&it.no)).is_some());
-    let is_doubtful = has_codes || !matches!(other, 0 | 1);
-    is_doubtful.then_some((Value::Integer(other), Some(Remark::NotBoolean)))
+/// True when `text` is a number that may stand beside the user's words. With `1/2`, a 0 that means
+/// "no answer" would pass for false.
+pub(crate) fn is_plain_bit(text: &str, given: &[Booleans]) -> bool {
+    let has_codes = given.iter().any(|it| number(&it.yes).or(number(&it.no)).is_some());
+    !has_codes && matches!(number(text), Some(0 | 1))
+}
+
+/// Reads one of the usual words.
+#[inline]
+pub(crate) fn usual(text: &str, column: &Column) -> Option<bool> {
+    let count = if column.is_boolean { TRUE_WORDS.len() } else { 1 };
+    let is_true = is_any(text, &TRUE_WORDS[..count]);
+    (is_true || is_any(text, &FALSE_WORDS[..count])).then_some(is_true)
 }

@@ -1,188 +1,160 @@
-//! Rewrites the dates that `--date-format` describes, for SQLite's functions.
+//! Dates and times as people write them, and their rewriting for SQLite's functions.
 //!
-//! *Invariant*: no part of a date is dropped or guessed without a remark.
+//! A [`Form`] describes the day. Any usual time of day may follow it, so one form reads both
+//! `31/01/2026` and `31/01/2026 2:05 PM`.
+//!
+//! *Invariant*: no part of a date is dropped. A text with a part that has no meaning here, such as
+//! the zone `CST`, does not fit.
 
-use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
-use chrono::{NaiveDate, TimeDelta};
+use std::fmt;
+use std::sync::LazyLock;
 
-use quire_base::sql::lexer::is_any;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::Offset;
+use jiff::{SignedDuration, Timestamp};
 
-use crate::data::files::column::Column;
 use crate::data::files::plan::Options;
-use crate::data::files::remarks::Remark;
 
 /// The form for days since 1900, as spreadsheets count them.
 pub(crate) const SPREADSHEET: &str = "spreadsheet";
 
-/// Returns the date in `text`, if one of the user's forms for this column fits.
-#[inline]
-pub(crate) fn read(text: &str, column: &Column, options: &Options) -> Option<(String, Remark)> {
-    let mut dates = forms(column, options).filter_map(|form| by_form(text, form, options));
+/// The form of a time without a day.
+pub(crate) const TIME: &str = "%H:%M";
 
-    let (date, remark) = dates.next()?;
-    if remark != Remark::Zone && dates.any(|(other, _)| other != date) {
-        return Some((date, Remark::TwoForms));
-    }
-    Some((date, remark))
+/// The forms that are detected, between bars. With points the month never comes first, so the
+/// version `1.13.2020` is no date.
+const DETECTED: &str = "%Y-%m-%d|%Y/%m/%d|%Y.%m.%d|%d/%m/%Y|%m/%d/%Y|%d-%m-%Y|%m-%d-%Y|%d.%m.%Y|\
+                        %d/%m/%y|%m/%d/%y|%y/%m/%d|%d-%m-%y|%m-%d-%y|%y-%m-%d|%d.%m.%y|\
+                        %d %B %Y|%d-%B-%Y|%d/%B/%Y|%d %B, %Y|%d %B %y|%d-%B-%y|%Y-%B-%d|\
+                        %B %d %Y|%B %d, %Y|%B-%d-%Y|%a, %d %B %Y|%a %d %B %Y|%a, %B %d, %Y|\
+                        %a %B %d %Y|%a %B %d %T %Z %Y|%H:%M";
+
+const CLOCKS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
+const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "Z"];
+
+/// `+05:30` or `+00`, and `+0530`.
+const OFFSETS: [&str; 2] = ["%z", "%:::z"];
+
+/// The longest date has a weekday, a month, nanoseconds and a zone.
+const DATE_BYTES_MAX: usize = 64;
+
+static DETECTED_FORMS: LazyLock<Vec<Form>> =
+    LazyLock::new(|| DETECTED.split('|').map(|text| Form::new(text, &[])).collect());
+
+/// A value of `--date-format`.
+#[derive(Clone, Debug)]
+pub(crate) struct Form {
+    pub text: String,
+    /// The spellings that it stands for, each with the offset of the zone that it names.
+    patterns: Vec<(String, Option<Offset>)>,
 }
 
-/// Returns the user's forms for a column, first those that name it.
-#[inline]
-pub(crate) fn forms<'a>(column: &Column, options: &'a Options) -> impl Iterator<Item = &'a str> {
-    let is_meant = move |name: &String| name.eq_ignore_ascii_case(&column.name);
-    let all = options.date_format.iter();
-    let own = all.clone().filter(move |(name, _)| name.as_ref().is_some_and(is_meant));
-    let general = all.filter(|(name, _)| name.is_none());
-    own.chain(general).map(|(_, form)| form.as_str())
+/// What a date of the file says.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Moment {
+    date: Option<Date>,
+    time: Option<Time>,
+    offset: Option<Offset>,
+    has_seconds: bool,
+    /// The year, if the file has only its last two digits.
+    pub short_year: Option<i16>,
 }
 
-/// True when `text` has the parts of a form, even if they make no date.
-pub(super) fn has_parts(text: &str, form: &str) -> bool {
-    parse_with_zone(text, form).is_some()
-}
-
-pub(crate) fn fits(text: &str, form: &str) -> bool {
-    by_form(text, form, &Options::default()).is_some()
-}
-
-/// True when `form` would read `text` if two of day, month and short year changed places.
-pub(super) fn fits_in_other_order(text: &str, form: &str) -> bool {
-    let form = form.replace("%-", "%").replace("%e", "%d").replace("%F", "%Y-%m-%d");
-    let form = form.replace("%D", "%m/%d/%y").replace("%x", "%m/%d/%y");
-    [("%d", "%m"), ("%d", "%y"), ("%m", "%y")].into_iter().any(|(one, other)| {
-        let parts: Vec<String> = form.split(one).map(|part| part.replace(other, one)).collect();
-        fits(text, &parts.join(other))
-    })
-}
-
-/// True for a date without separators, such as `20260131` or `20260131140500`.
-pub(crate) fn is_compact(text: &str) -> bool {
-    let has_year = text.starts_with("19") || text.starts_with("20");
-    let has_date = || NaiveDate::parse_and_remainder(text, "%Y%m%d").is_ok();
-    matches!(text.len(), 8 | 12 | 14) && has_year && has_date()
-}
-
-fn by_form(text: &str, form: &str, options: &Options) -> Option<(String, Remark)> {
-    if form == SPREADSHEET {
-        return Some((of_day_count(text)?, Remark::Date));
-    }
-    let (mut parsed, zone) = parse_with_zone(text, form)?;
-    if lacks_digits(text, form, &parsed) {
-        return None;
-    }
-    let mut remark = Remark::Date;
-
-    if let (Some(short), None, None) = (parsed.year_mod_100(), parsed.year(), parsed.year_div_100())
-    {
-        match options.first_year.map(i64::from) {
-            Some(first) => {
-                let year = first + (i64::from(short) - first).rem_euclid(100);
-                parsed.set_year(year).ok()?;
-            }
-            None => remark = Remark::Century,
+impl Form {
+    /// `zones` gives the offsets of the names that `%Z` stands for.
+    pub(crate) fn new(text: &str, zones: &[(String, Offset)]) -> Form {
+        let utc = UTC_NAMES.map(|name| (name.to_owned(), None));
+        let named = zones.iter().map(|(name, offset)| (name.clone(), Some(*offset)));
+        let mut patterns = vec![(text.replace("%b", "%B").replace("%A", "%a"), None)];
+        if text.contains("%Z") {
+            let with_name =
+                |(name, offset): (String, _)| (patterns[0].0.replace("%Z", &name), offset);
+            patterns = named.chain(utc).map(with_name).collect();
         }
-    }
 
-    // A name such as CST has several meanings, so only the user can give its offset.
-    if let Some(zone) = zone.filter(|_| parsed.offset().is_none()) {
-        match options.zone.iter().find(|(name, _)| name.eq_ignore_ascii_case(zone)) {
-            Some((_, offset)) => parsed.set_offset(i64::from(*offset)).ok()?,
-            None if is_any(zone, &["", "UTC", "GMT", "Z"]) => {}
-            None => remark = Remark::Zone,
+        // As in C's strptime, one code reads both the long and the short spelling.
+        for (code, other) in [("%B", "%b"), ("%a", "%A"), ("%z", "%:::z"), ("%z", "Z")] {
+            let with_code = patterns.iter().filter(|(pattern, _)| pattern.contains(code));
+            let utc = (other == "Z").then_some(Offset::UTC);
+            let others: Vec<_> =
+                with_code.map(|(it, offset)| (it.replace(code, other), offset.or(utc))).collect();
+            patterns.extend(others);
         }
+        Form { text: text.to_owned(), patterns }
     }
 
-    let parts = [parsed.hour_div_12(), parsed.hour_mod_12(), parsed.minute(), parsed.second()];
-    let has_time = parts.iter().any(Option::is_some) || parsed.offset().is_some_and(|it| it != 0);
-    let date = if let Ok(time) = parsed.to_datetime() {
-        time.to_rfc3339()
-    } else if has_time {
-        parsed.to_naive_datetime_with_offset(0).ok()?.to_string()
-    } else {
-        parsed.to_naive_date().ok()?.to_string()
-    };
-
-    // SQLite reads neither a year with a sign, as milliseconds give it by `%s`, nor a leap second.
-    let is_readable = !date.starts_with(['+', '-']) && date.get(17..19) != Some("60");
-    // `%Y` also reads the years 24 and 202, where digits are missing.
-    let is_cut = date.starts_with("00") || date.starts_with('0') && !text.contains(&date[..4]);
-    (is_readable && !is_cut).then_some((date, remark))
-}
-
-/// True when numbers follow each other in `form`, and `text` has too few digits for them. chrono
-/// would read `130` by `%H%M` as 13:00, although a spreadsheet has dropped the zero of `0130`.
-fn lacks_digits(text: &str, form: &str, parsed: &Parsed) -> bool {
-    // The numbers that directly precede the next code, with all their digits.
-    let mut joined = String::new();
-    for code in form.split('%').skip(1) {
-        let Some(digits) = code.chars().next().and_then(|code| all_digits(parsed, code)) else {
-            joined.clear();
-            continue;
+    pub(crate) fn read(&self, text: &str, options: &Options) -> Option<Moment> {
+        let mut moment = match &*self.text {
+            SPREADSHEET => of_day_count(text)?,
+            TIME => clock(text, options)?,
+            _ => self.patterns.iter().find_map(|it| by_pattern(text, it, options))?,
         };
 
-        let follows_number = !joined.is_empty();
-        joined += &digits;
-        if follows_number && !text.contains(&joined) {
-            return true;
+        if self.text.contains("%y") || self.text.contains("%D") {
+            let date = moment.date?;
+            let first = options.first_year.unwrap_or(1970);
+            let year = first + (date.year() - first).rem_euclid(100);
+            moment.date = Some(Date::new(year, date.month(), date.day()).ok()?);
+            moment.short_year = Some(year);
         }
-        if code.len() > 1 {
-            joined.clear();
-        }
+        // `%Y` also reads the years 24 and 202, and `%Y%m%d` a day that has lost a digit.
+        let is_cut = moment.date.is_some_and(|date| date.year() < 1000) || self.lacks_digits(text);
+        (!is_cut).then_some(moment)
     }
-    false
+
+    /// True when the numbers of the form touch, and the text has an odd number of digits there.
+    fn lacks_digits(&self, text: &str) -> bool {
+        let has_joined_numbers = ["%m%d", "%d%m", "%H%M"].iter().any(|it| self.text.contains(it));
+        let mut runs = text.split(|c: char| !c.is_ascii_digit());
+        has_joined_numbers && runs.any(|run| run.len() > 2 && run.len() % 2 == 1)
+    }
 }
 
-/// Returns the number that was read for a code such as `%d`, with its leading zeros.
-fn all_digits(parsed: &Parsed, code: char) -> Option<String> {
-    Some(match code {
-        'Y' => format!("{:04}", parsed.year()?),
-        'y' => format!("{:02}", parsed.year_mod_100()?),
-        'j' => format!("{:03}", parsed.ordinal()?),
-        'm' => format!("{:02}", parsed.month()?),
-        'd' => format!("{:02}", parsed.day()?),
-        'H' => format!("{:02}", 12 * parsed.hour_div_12()? + parsed.hour_mod_12()?),
-        'M' => format!("{:02}", parsed.minute()?),
-        'S' => format!("{:02}", parsed.second()?),
-        _ => return None,
-    })
-}
+fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options) -> Option<Moment> {
+    let (parsed, length) = BrokenDownTime::parse_prefix(&pattern.0, text).ok()?;
+    let rest = text.get(length..)?;
+    if let Some(timestamp) = parsed.timestamp() {
+        let moment = Moment::at(Offset::UTC.to_datetime(timestamp), Some(Offset::UTC));
+        return rest.is_empty().then_some(moment);
+    }
 
-/// Also returns the text for `%Z`, which chrono would skip.
-fn parse_with_zone<'a>(text: &'a str, form: &str) -> Option<(Parsed, Option<&'a str>)> {
-    let mut parsed = Parsed::new();
-    let Some((before, after)) = form.split_once("%Z") else {
-        return parse_start(&mut parsed, text, form)?.is_empty().then_some((parsed, None));
-    };
-
-    let rest = parse_start(&mut parsed, text, before)?;
-    let end = rest.find(|c: char| c.is_whitespace() || c == ')').unwrap_or(rest.len());
-    let (zone, rest) = rest.split_at(end);
-    parse_start(&mut parsed, rest, after)?.is_empty().then_some((parsed, Some(zone)))
-}
-
-/// Reads the start of `text`, and returns the rest. `%f` is a fraction of a second, as in Python.
-/// chrono would read it as a count of nanoseconds.
-fn parse_start<'a>(parsed: &mut Parsed, text: &'a str, form: &str) -> Option<&'a str> {
-    let Some((before, after)) = form.split_once("%f") else {
-        return parse_by_chrono(parsed, text, form);
-    };
-
-    let rest = parse_by_chrono(parsed, text, before)?;
-    let (fraction, rest) = rest.split_at(rest.bytes().take_while(u8::is_ascii_digit).count());
-    if !(1..=9).contains(&fraction.len()) {
+    let mut moment = Moment::of(&parsed, parsed.offset().or(pattern.1))?;
+    if !rest.is_empty() && moment.time.is_none() {
+        let gap = ["T", ", ", " at ", " "].into_iter().find(|gap| rest.starts_with(gap))?;
+        moment = clock(rest[gap.len()..].trim_start(), options)?;
+    } else if !rest.is_empty() {
         return None;
     }
-    parsed.set_nanosecond(format!("{fraction:0<9}").parse().ok()?).ok()?;
-    parse_by_chrono(parsed, rest, after)
+    moment.date = Some(parsed.to_date().ok()?);
+    Some(moment)
 }
 
-fn parse_by_chrono<'a>(parsed: &mut Parsed, text: &'a str, form: &str) -> Option<&'a str> {
-    // PostgreSQL writes an offset without its minutes, which only `%#z` accepts.
-    let lenient = form.contains("%z").then(|| form.replace("%z", "%#z"));
-    parse_and_remainder(parsed, text, StrftimeItems::new(lenient.as_deref().unwrap_or(form))).ok()
+/// Reads a time of day, and perhaps its zone.
+fn clock(text: &str, options: &Options) -> Option<Moment> {
+    // The scores `2:1` and `2:1:0` are no times.
+    let has_two_digits = |part: &str| part.bytes().take_while(u8::is_ascii_digit).count() == 2;
+    if !text.split(':').skip(1).all(has_two_digits) {
+        return None;
+    }
+
+    let by_clock = |pattern: &str| {
+        let (parsed, length) = BrokenDownTime::parse_prefix(pattern, text).ok()?;
+        // Go writes `+0000 UTC`.
+        let zone = text.get(length..)?.trim_start().trim_end_matches(" UTC");
+        let named = options.zone.iter().find(|(name, _)| name.eq_ignore_ascii_case(zone));
+        let offset = match named {
+            Some((_, offset)) => Some(*offset),
+            None if zone.is_empty() || UTC_NAMES.contains(&zone) => None,
+            None => OFFSETS.iter().find_map(|it| BrokenDownTime::parse(it, zone).ok())?.offset(),
+        };
+        Moment::of(&parsed, offset)
+    };
+    let has_meridiem = text.contains(['m', 'M']);
+    CLOCKS.into_iter().filter(|it| has_meridiem || !it.contains("%p")).find_map(by_clock)
 }
 
-fn of_day_count(text: &str) -> Option<String> {
+fn of_day_count(text: &str) -> Option<Moment> {
     const SECONDS_OF_DAY: f64 = 86_400.0;
 
     // Spreadsheets disagree about the days before March 1900. The last day is in 9999.
@@ -190,7 +162,148 @@ fn of_day_count(text: &str) -> Option<String> {
     if !(61.0..2_958_466.0).contains(&days) {
         return None;
     }
-    let start = NaiveDate::from_ymd_opt(1899, 12, 30)?.and_hms_opt(0, 0, 0)?;
-    let time = start + TimeDelta::try_seconds((days * SECONDS_OF_DAY).round() as i64)?;
-    Some(if days.fract() == 0.0 { time.date().to_string() } else { time.to_string() })
+    let passed = SignedDuration::from_secs((days * SECONDS_OF_DAY).round() as i64);
+    let start = jiff::civil::date(1899, 12, 30).to_datetime(Time::midnight());
+    let moment = Moment::at(start.checked_add(passed).ok()?, None);
+    Some(Moment { time: moment.time.filter(|_| days.fract() != 0.0), ..moment })
+}
+
+/// True for a spreadsheet's count of a day in the years 1954 to 2064.
+pub(crate) fn may_be_day_count(text: &str) -> bool {
+    !text.starts_with('+')
+        && text.parse().is_ok_and(|days: f64| (20_000.0..60_000.0).contains(&days))
+}
+
+/// True when a year of two digits may be some years ahead, or else almost a century ago.
+pub(crate) fn has_two_centuries(year: i16) -> bool {
+    const YEARS_AHEAD_MAX: i16 = 5;
+    year > this_year() + YEARS_AHEAD_MAX
+}
+
+pub(crate) fn this_year() -> i16 {
+    Offset::UTC.to_datetime(Timestamp::now()).year()
+}
+
+impl Moment {
+    fn at(at: DateTime, offset: Option<Offset>) -> Moment {
+        Moment {
+            date: Some(at.date()),
+            time: Some(at.time()),
+            offset,
+            has_seconds: true,
+            short_year: None,
+        }
+    }
+
+    /// Takes the time of day. Returns `None` if that has no meaning, or SQLite cannot read its offset.
+    fn of(parsed: &BrokenDownTime, offset: Option<Offset>) -> Option<Moment> {
+        let time = parsed.to_time().ok()?;
+        let has_time = parsed.hour().is_some();
+        let lacks_hour = !has_time
+            && (parsed.meridiem().is_some() || offset.is_some_and(|it| it.seconds() != 0));
+        if lacks_hour || offset.is_some_and(|it| it.seconds() % 60 != 0) {
+            return None;
+        }
+        let has_seconds = parsed.second().is_some();
+        Some(Moment {
+            date: None,
+            time: has_time.then_some(time),
+            offset,
+            has_seconds,
+            short_year: None,
+        })
+    }
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(date) = self.date {
+            write!(f, "{date}")?;
+        }
+        let Some(time) = self.time else { return Ok(()) };
+        if self.date.is_some() {
+            f.write_str(if self.offset.is_some() { "T" } else { " " })?;
+        }
+
+        let pattern = match time.subsec_nanosecond() {
+            0 if self.date.is_none() && !self.has_seconds => "%H:%M",
+            0 => "%T",
+            nanoseconds if nanoseconds % 1_000_000 == 0 => "%T%.3f",
+            nanoseconds if nanoseconds % 1000 == 0 => "%T%.6f",
+            _ => "%T%.9f",
+        };
+        write!(f, "{}", time.strftime(pattern))?;
+
+        let Some(offset) = self.offset else { return Ok(()) };
+        let minutes = offset.seconds().abs() / 60;
+        let sign = if offset.is_negative() { '-' } else { '+' };
+        write!(f, "{sign}{:02}:{:02}", minutes / 60, minutes % 60)
+    }
+}
+
+/// Returns the detected forms that read `text`.
+pub(crate) fn detect<'a>(
+    text: &'a str,
+    options: &'a Options,
+) -> impl Iterator<Item = &'static Form> {
+    let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
+    let begins_with_digit = text.starts_with(|c: char| c.is_ascii_digit());
+    let separator = text.chars().find(|c| !c.is_alphanumeric());
+    // Tests that are much quicker than a parser's error.
+    let may_fit = move |form: &&Form| {
+        let begins_with_name = matches!(&form.text[..2], "%a" | "%B");
+        let has_separator = form.text[2..].chars().next() == separator;
+        is_sized && has_separator && begins_with_name != begins_with_digit
+    };
+    let has_digits = text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
+    let forms = DETECTED_FORMS.iter().take_while(move |_| has_digits).filter(may_fit);
+    forms.filter(move |form| !is_version(form, text) && form.read(text, options).is_some())
+}
+
+/// True for `1.2.10` and `2023.7.22`. A date of such a form has its leading zeros.
+fn is_version(form: &Form, text: &str) -> bool {
+    let needs_zeros =
+        form.text.starts_with("%y") || ["%d.%m.%y", "%Y.%m.%d"].contains(&&*form.text);
+    needs_zeros && text.split(['.', '/', '-', ' ']).take(3).any(|part| part.len() < 2)
+}
+
+/// Returns the form of `20260131`, which is a date only in a column that is declared for dates.
+pub(crate) fn compact(text: &str, options: &Options) -> Option<Form> {
+    let is_recent = text.len() == 8 && (text.starts_with("19") || text.starts_with("20"));
+    is_recent.then(|| Form::new("%Y%m%d", &[])).filter(|form| form.read(text, options).is_some())
+}
+
+/// True for a date in any usual form. A time alone does not count, because it often names a column.
+pub(crate) fn is_date(text: &str) -> bool {
+    begins_with_iso_date(text) || detect(text, &Options::default()).any(|form| form.text != TIME)
+}
+
+pub(crate) fn begins_with_iso_date(text: &str) -> bool {
+    after_shape(text, "0000-00-00").is_some()
+}
+
+/// True for a date or a time that SQLite's functions read as it is, such as `2026-01-31T09:00Z`.
+#[inline]
+pub(crate) fn is_readable(text: &str) -> bool {
+    let clock = match after_shape(text, "0000-00-00") {
+        Some("") => return true,
+        Some(rest) => rest.trim_start_matches([' ', 'T']),
+        None => text,
+    };
+    let Some(mut rest) = after_shape(clock, "00:00").filter(|_| clock < "25") else { return false };
+    if let Some(after_seconds) = after_shape(rest, ":00") {
+        let fraction = after_shape(after_seconds, ".0");
+        rest = fraction
+            .map_or(after_seconds, |it| it.trim_start_matches(|c: char| c.is_ascii_digit()));
+    }
+    ["", "Z", "z", "+00:00", "-00:00"]
+        .iter()
+        .any(|shape| after_shape(rest.trim(), shape) == Some(""))
+}
+
+/// Returns the rest of `text`, if it begins with this shape. A `0` there stands for any digit.
+fn after_shape<'a>(text: &'a str, shape: &str) -> Option<&'a str> {
+    let (start, rest) = text.split_at_checked(shape.len())?;
+    let fits = |(byte, of): (u8, u8)| if of == b'0' { byte.is_ascii_digit() } else { byte == of };
+    start.bytes().zip(shape.bytes()).all(fits).then_some(rest)
 }

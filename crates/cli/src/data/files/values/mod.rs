@@ -1,17 +1,37 @@
-//! Numbers, dates and booleans as people write them, in CSV and in the texts of JSON.
+//! Single values as people write them, in CSV and in the texts of JSON.
 //!
 //! | file | content |
 //! |---|---|
-//! | `spelling` | numbers and dates as people write them |
-//! | `dates` | rewrites dates by the user's forms |
-//! | `date_forms` | proposes the forms that fit the dates of a column |
-//! | `booleans` | the user's words for true and false |
-//! | `doubts` | finds values with a second reading, by their whole column |
-//! | `cures` | the options that would read the values of a warning |
+//! | `numbers` | numbers, with their marks, signs and units |
+//! | `dates` | dates and times, and the forms that are detected |
+//! | `booleans` | the words for true and false |
 
 pub mod booleans;
-pub(super) mod cures;
-mod date_forms;
-pub(super) mod dates;
-pub(super) mod doubts;
-pub(crate) mod spelling;
+pub(crate) mod dates;
+pub(crate) mod numbers;
+
+use quire_base::sql::lexer::is_any;
+
+/// What programs write for NULL. Nobody means these as a text.
+const NULL_MARKERS: [&str; 7] = ["NULL", "(null)", "(NULL)", "<null>", "[NULL]", "#N/A", "<NA>"];
+
+/// Among texts these are words: `NA` may be a country, and `Null` a name.
+const GAPS: [&str; 15] =
+    ["na", "n/a", "n.a.", "nan", "nat", "null", "none", "nil", "-", "--", "–", "—", "?", ".", ".."];
+
+pub(super) fn is_null_marker(word: &str) -> bool {
+    NULL_MARKERS.contains(&word)
+}
+
+/// True for what people and programs write in place of a missing number or date.
+#[inline]
+pub(super) fn is_gap(word: &str) -> bool {
+    word.len() <= 6
+        && !word.ends_with(|c: char| c.is_ascii_digit())
+        && (is_null_marker(word) || is_any(word, &GAPS))
+}
+
+/// True for a number or a date. Few columns have such a name.
+pub(super) fn is_data(word: &str) -> bool {
+    numbers::by_any_mark(word).is_some() || dates::is_date(word)
+}

@@ -1,0 +1,104 @@
+//! What the numbers of a column show together: whether they are amounts or codes, and their type.
+
+use super::remarks::Example;
+use super::values::numbers::{self, Amount, Look, Number};
+
+/// A number with a plus or with blanks, and with this many digits, may be a telephone number.
+const PHONE_DIGITS_MIN: usize = 7;
+
+#[derive(Default)]
+pub(super) struct Amounts {
+    count: u64,
+    /// The unit, and the first value that has it.
+    pub unit: Option<(String, Example)>,
+    /// True after a number without a unit, apart from 0.
+    lacks_unit: bool,
+    has_float: bool,
+    pub has_fraction: bool,
+    /// True after a fraction such as that of `2.50`, which no version and no month has.
+    pub has_cents: bool,
+    pub has_one_decimal: bool,
+    has_minus: bool,
+    pub has_comma: bool,
+    pub is_formatted: bool,
+    has_plus_or_exponent: bool,
+    /// Number of values such as `(212)` or `555 123 456` that are as long as the first of them.
+    like_phones: u64,
+    phone_length: usize,
+    /// The first value that would lose digits in any column for numbers, and in a REAL one.
+    pub code: Option<Example>,
+    pub large: Option<Example>,
+    pub shortened: Option<Example>,
+    /// The first value such as `1.10`.
+    pub padded: Option<Example>,
+}
+
+impl Amounts {
+    /// Returns false if the number has another unit than those before it.
+    #[inline]
+    pub(super) fn add(&mut self, number: Number<'_>, word: &str, line: u64) -> bool {
+        let example = || Example::new(line, word);
+        let value = number.amount.to_float();
+        self.count += 1;
+        self.has_minus |= value < 0.0 && number.look != Look::Either;
+        if number.look != Look::Plain {
+            self.add_look(number.look, word, line);
+        }
+        if number.amount.is_large() {
+            self.large.get_or_insert_with(example);
+        }
+
+        if matches!(number.amount, Amount::Float(_)) {
+            let decimals = number.fraction.len();
+            self.has_float = true;
+            self.has_fraction |= value.fract() != 0.0;
+            self.has_one_decimal |= decimals == 1;
+            self.has_cents |= decimals > 2 || decimals == 2 && number.fraction > "31";
+            if matches!(number.fraction, "10" | "20" | "30") {
+                self.padded.get_or_insert_with(example);
+            }
+            if value.abs() >= 1e11 && numbers::is_shortened(word) {
+                self.shortened.get_or_insert_with(example);
+            }
+        }
+
+        if number.unit.is_empty() {
+            self.lacks_unit |= value != 0.0;
+        } else if self.unit.is_none() {
+            self.unit = Some((number.unit.to_owned(), example()));
+        }
+        // A sheet may have its currency only in some rows. But beside `5%`, 0.07 may be 7%.
+        self.unit.as_ref().is_none_or(|(unit, _)| {
+            (number.unit.is_empty() || number.unit == unit) && !(self.lacks_unit && unit == "%")
+        })
+    }
+
+    fn add_look(&mut self, look: Look, word: &str, line: u64) {
+        self.is_formatted = true;
+        self.has_comma |= word.contains(',');
+        let is_long = word.len() > PHONE_DIGITS_MIN;
+        if look == Look::Code || look == Look::Either && word.starts_with('+') && is_long {
+            self.code.get_or_insert_with(|| Example::new(line, word));
+        } else if look == Look::Either && !word.starts_with('(') {
+            self.has_plus_or_exponent = true;
+        } else if look == Look::Either || look == Look::Spaced && is_long {
+            self.phone_length = if self.like_phones == 0 { word.len() } else { self.phone_length };
+            self.like_phones += u64::from(word.len() == self.phone_length);
+        }
+    }
+
+    pub(super) fn are_codes(&self) -> bool {
+        let shows_amounts = self.has_fraction || self.has_minus || self.unit.is_some();
+        let may_be_codes = self.has_plus_or_exponent || self.like_phones == self.count;
+        self.code.is_some() || may_be_codes && !shows_amounts
+    }
+
+    /// Returns the type that holds all of them.
+    pub(super) fn declared(&self) -> &'static str {
+        match (self.has_float, &self.large) {
+            (false, _) => "INTEGER",
+            (true, None) => "REAL",
+            (true, Some(_)) => "NUMERIC",
+        }
+    }
+}

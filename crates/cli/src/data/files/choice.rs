@@ -1,0 +1,356 @@
+//! The one rule for a column, after the first pass has found the readings that fit all its values.
+//!
+//! - If one remains, or all give the same values, that is stored.
+//! - If several remain, the user's options, the column's earlier files and the file's other columns
+//!   may choose. Otherwise the file is refused.
+//! - If none remains, the column is text. Only a declared type refuses the file instead.
+
+use crate::process::shell_word;
+
+use super::column::{Column, Kind, Sample};
+use super::field::Notation;
+use super::plan::Options;
+use super::reading::{Allowed, Reader, Reading};
+use super::remarks::{Example, Finding, excerpt};
+use super::survey::{Candidate, Survey};
+use super::values::dates::{self, SPREADSHEET, TIME};
+use super::values::numbers::Decimal;
+
+/// The choice for one column.
+struct Choice<'a> {
+    survey: &'a Survey,
+    /// The separator of the fields. JSON has the habits of a file with commas.
+    separator: u8,
+    options: &'a Options,
+    reader: Reader,
+    /// What the reading does to the values, for the summary.
+    changes: Vec<String>,
+    findings: &'a mut Vec<Finding>,
+}
+
+/// Chooses the reading and the type of each column. Adds the notes and the refusals to `findings`.
+pub(super) fn choose(
+    surveys: &[Survey],
+    separator: u8,
+    options: &Options,
+    findings: &mut Vec<Finding>,
+) -> Vec<Reader> {
+    let mut proven = Vec::new();
+    let mut is_from_r = false;
+    for survey in surveys {
+        let fitting = fitting(survey);
+        // Semicolons go with decimal commas, so `1.2` between them may be a position.
+        let is_weak =
+            |it: &Candidate| separator == b';' && it.name() == "point" && !it.amounts.has_cents;
+        if let [only] = fitting[..]
+            && !is_weak(only)
+        {
+            proven.push(only.name());
+        }
+        is_from_r |= !fitting.is_empty() && survey.gap == Some(("NA".to_owned(), Notation::Bare));
+    }
+
+    let mut readers = Vec::new();
+    for survey in surveys {
+        // R writes NA for a missing text too. Among codes it may be Namibia, or North America.
+        let reader = Reader { na_is_null: is_from_r && survey.has_prose, ..survey.reader.clone() };
+        let mut choice =
+            Choice { survey, separator, options, reader, changes: Vec::new(), findings };
+        choice.make(&proven);
+        readers.push(choice.finish());
+    }
+    readers
+}
+
+/// Returns the candidates that fit all values of a column.
+fn fitting(survey: &Survey) -> Vec<&Candidate> {
+    let is_inferred = matches!(survey.reader.allowed, Allowed::NewType | Allowed::Any);
+    // JSON says of its strings that they are no numbers, unless they stand among its numbers.
+    let are_texts = is_inferred && survey.has_only_strings == Some(true);
+    let is_possible = |candidate: &&Candidate| match candidate.reading {
+        Reading::Numbers(_) if is_inferred && survey.words > 0 => {
+            !are_texts && !candidate.amounts.are_codes()
+        }
+        Reading::Dates(_) if survey.words == 0 => {
+            let Column { is_date, sample, .. } = survey.reader.column;
+            is_date || sample == Sample::Date
+        }
+        Reading::Dates(_) => true,
+        _ => !are_texts,
+    };
+    survey.candidates.iter().filter(|it| it.misfit.is_none()).filter(is_possible).collect()
+}
+
+impl<'a> Choice<'a> {
+    /// `proven` has the names of the readings that other columns are sure to have.
+    fn make(&mut self, proven: &[&str]) {
+        self.check_day_counts();
+        let mut fitting = fitting(self.survey);
+        if fitting.is_empty() {
+            fitting.extend(self.refuse_misfit());
+        }
+
+        let Column { spelling, .. } = &self.survey.reader.column;
+        let marks = [
+            self.options.decimal,
+            spelling.decimal,
+            fitting.first().and_then(|it| self.usual_mark(it)),
+        ];
+        let known: Vec<&str> = marks.into_iter().flatten().map(Decimal::name).take(1).collect();
+        for names in [&known, proven] {
+            let is_named = |it: &&Candidate| names.iter().any(|name| name.starts_with(it.name()));
+            if fitting.iter().any(is_named) {
+                fitting.retain(is_named);
+            }
+        }
+
+        let Some(first) = fitting.first() else {
+            let is_untyped = self.reader.allowed == Allowed::Any;
+            self.reader.reading = if is_untyped { Reading::Mixed } else { Reading::Text };
+            return self.set_type("TEXT");
+        };
+        self.reader.reading = first.reading.clone();
+        if let (Some(unclear), 2..) = (&self.survey.unclear, fitting.len()) {
+            self.refuse_unclear(&fitting, unclear);
+        }
+        match first.reading {
+            _ if self.survey.words == 0 && self.survey.has_blob => self.set_type("BLOB"),
+            _ if self.survey.words == 0 => {}
+            Reading::Numbers(decimal) => self.take_numbers(first, decimal, fitting.len() == 1),
+            Reading::Dates(_) => self.take_dates(first, fitting.len() == 1),
+            Reading::Booleans => {
+                self.changes.push("true and false as 1 and 0".into());
+                self.set_type("BOOLEAN");
+            }
+            Reading::Mixed => self.check_digits(first),
+            Reading::Bytes | Reading::Text => {}
+        }
+    }
+
+    fn finish(mut self) -> Reader {
+        let Survey { gap, has_marked_text, .. } = self.survey;
+        if let Some((gap, _)) =
+            gap.as_ref().filter(|it| self.reader.is_null(&it.0, it.1, self.options))
+        {
+            self.changes.push(format!("{} as NULL", excerpt(gap)));
+        }
+        if *has_marked_text && matches!(self.reader.allowed, Allowed::Numbers | Allowed::Dates) {
+            self.changes.push("values in quotes as text".into());
+        }
+        if !self.changes.is_empty() {
+            self.findings
+                .push(Finding::note(self.changes.join(", ")).in_column(&self.reader.column.name));
+        }
+        self.reader
+    }
+
+    /// Between commas a plain number is that number, and no count has a decimal comma. Only
+    /// `12.500` is hardly a fraction in a column for integers.
+    fn usual_mark(&self, by_point: &Candidate) -> Option<Decimal> {
+        let is_integer = self.reader.column.is_integer;
+        let is_padded = self.survey.unclear.as_ref().is_some_and(|it| it.text.ends_with('0'));
+        let is_usual = if by_point.amounts.has_comma {
+            is_integer
+        } else {
+            !(is_integer && is_padded && by_point.amounts.has_fraction)
+        };
+        (self.separator == b',' && is_usual).then_some(Decimal::Point)
+    }
+
+    fn take_numbers(&mut self, candidate: &Candidate, decimal: Decimal, is_sure: bool) {
+        let amounts = &candidate.amounts;
+        self.check_digits(candidate);
+        if decimal == Decimal::Comma && is_sure {
+            self.changes.push("numbers with a decimal comma".into());
+        } else if amounts.is_formatted && amounts.unit.is_none() {
+            self.changes.push("formatted numbers".into());
+        }
+        if self.reader.column.is_integer && amounts.has_fraction {
+            self.changes.push("fractions among integers".into());
+        }
+
+        if let Some((unit, example)) = &amounts.unit {
+            self.changes.push(format!("numbers without {}", excerpt(unit)));
+            let recorded = self.reader.column.spelling.unit.get_or_insert_with(|| unit.clone());
+            if recorded != unit {
+                let cause =
+                    format!("the table's values are in {recorded}, but the file's in {unit}");
+                self.refuse(
+                    "unit",
+                    &cause,
+                    example,
+                    "import it into another table, or use --accept unit to mix them",
+                );
+            }
+        }
+
+        let has_marks = amounts.has_comma || amounts.has_fraction;
+        let is_unusual = self.separator != b',' || amounts.has_comma || decimal == Decimal::Comma;
+        if self.reader.column.awaits_type
+            && is_sure
+            && (has_marks || decimal == Decimal::Comma)
+            && is_unusual
+        {
+            self.reader.column.spelling.decimal = Some(decimal);
+        }
+        self.set_type(amounts.declared());
+    }
+
+    fn take_dates(&mut self, candidate: &Candidate, is_sure: bool) {
+        let form = candidate.name();
+        if !form.is_empty() {
+            let what = if form == TIME { "times" } else { "dates" };
+            self.changes.push(format!("{what} of the form {form}"));
+            if self.reader.column.awaits_type && is_sure {
+                self.reader.column.spelling.date_format = Some(form.to_owned());
+            }
+        }
+        if let Some(example) =
+            candidate.century.as_ref().filter(|_| self.options.first_year.is_none())
+        {
+            let past = dates::this_year() - 99;
+            let advice = format!(
+                "use --first-year {past} if all dates are past, or name another earliest year"
+            );
+            self.refuse("century", "the century of a year is unclear", example, &advice);
+        }
+        self.set_type("TEXT");
+    }
+
+    /// Gives a type to a column that awaits one.
+    fn set_type(&mut self, declared: &str) {
+        let column = &mut self.reader.column;
+        if column.awaits_type {
+            *column = Column { spelling: column.spelling.clone(), ..column.with_type(declared) };
+        }
+    }
+
+    /// Refuses numbers that may have lost digits, or would lose them now.
+    fn check_digits(&mut self, candidate: &Candidate) {
+        let amounts = &candidate.amounts;
+        let column = &self.survey.reader.column;
+        // A program that writes `1.9` does not write `1.10` for a number.
+        let is_plain = self.separator == b',' && candidate.name() == "point";
+        let is_uneven = amounts.has_one_decimal && !amounts.has_cents && amounts.unit.is_none();
+        let may_be_labels = column.is_named_label() || column.awaits_type && is_uneven && !is_plain;
+        let large = amounts.large.as_ref().filter(|_| column.affinity() == "REAL");
+
+        let declared = if column.is_integer {
+            "INTEGER"
+        } else if column.kind == Kind::Any {
+            "REAL"
+        } else {
+            column.affinity()
+        };
+        let mut advice = format!("{} to store numbers", self.option("--type", declared));
+        if column.is_bare || column.kind == Kind::Any {
+            advice = format!("{} to keep the spelling, or {advice}", self.option("--type", "TEXT"));
+        }
+        for (kind, cause, example) in [
+            (
+                "lost-digits",
+                "a number would lose digits, and may be a code",
+                amounts.code.as_ref().or(large),
+            ),
+            (
+                "shortened",
+                "a spreadsheet may have rounded a long number",
+                amounts.shortened.as_ref().filter(|_| !amounts.has_fraction),
+            ),
+            (
+                "same-number",
+                "a value may be a version",
+                amounts.padded.as_ref().filter(|_| may_be_labels),
+            ),
+        ] {
+            if let Some(example) = example.filter(|_| !self.reader.is_given) {
+                self.refuse(kind, cause, example, &format!("use {advice}"));
+            }
+        }
+    }
+
+    fn check_day_counts(&mut self) {
+        let Reader { column, allowed, is_given, .. } = &self.survey.reader;
+        let may_be_new = matches!(allowed, Allowed::NewType | Allowed::DatesOrText);
+        let is_for_dates =
+            *allowed == Allowed::Dates || may_be_new && column.is_named_date() && !is_given;
+        if let Some(example) =
+            self.survey.day_count.as_ref().filter(|_| is_for_dates && !self.survey.is_demanded)
+        {
+            let dates = self.option("--date-format", SPREADSHEET);
+            let advice = format!("use {dates} for dates, or --accept day-count to keep them");
+            self.refuse(
+                "day-count",
+                "the numbers may be a spreadsheet's count of days",
+                example,
+                &advice,
+            );
+        }
+    }
+
+    fn refuse_unclear(&mut self, fitting: &[&Candidate], example: &Example) {
+        if matches!(self.reader.reading, Reading::Numbers(_)) {
+            let advice = "use --decimal point for 1,234.5, or --decimal comma for 1.234,5";
+            return self.refuse("thousands", "the decimal mark is unclear", example, advice);
+        }
+        let options: Vec<String> =
+            fitting.iter().map(|it| self.option("--date-format", it.name())).collect();
+        let advice = format!("use {}", options.join(" or "));
+        self.refuse("date-order", "the order of day, month and year is unclear", example, &advice);
+    }
+
+    /// Refuses the file if the column cannot be text. Returns the candidate that got furthest.
+    fn refuse_misfit(&mut self) -> Option<&'a Candidate> {
+        let Survey { reader, candidates, is_demanded, .. } = self.survey;
+        let column = &reader.column;
+        let is_declared =
+            matches!(reader.allowed, Allowed::Numbers | Allowed::Dates | Allowed::Bytes);
+        if !is_declared && !is_demanded && column.spelling.date_format.is_none() {
+            return None;
+        }
+        let best = candidates.iter().rev().max_by_key(|it| it.misfit.as_ref().map(|it| it.line))?;
+        let example = best.misfit.as_ref()?;
+
+        let mut other = format!(
+            "{} if it means no value",
+            self.option("--null-in", &shell_word(&example.text))
+        );
+        let (kind, cause) = match best.reading {
+            Reading::Dates(_) if *is_demanded => {
+                ("other-date", format!("a value is no date of the form {}", best.name()))
+            }
+            Reading::Dates(_) => ("other-date", "a value is no date of a known form".into()),
+            Reading::Bytes => ("not-blob", "a value is not hexadecimal bytes".into()),
+            _ if column.is_boolean => ("not-boolean", "a value is neither true nor false".into()),
+            _ => {
+                ("not-number", "a value is no number, or has another unit than those above".into())
+            }
+        };
+        match kind {
+            "other-date" => other += ", or another --date-format or --zone",
+            "not-boolean" => other += ", or --booleans for other words",
+            "not-blob" => other += ", or another --type",
+            _ => {}
+        }
+
+        // The first option loses nothing.
+        let may_be_text = column.is_bare || matches!(column.kind, Kind::Any | Kind::Blob);
+        let keep = if may_be_text && !is_demanded && !reader.is_given {
+            format!("{} to store the column as text", self.option("--type", "TEXT"))
+        } else {
+            format!("--accept {kind} to store it as it is")
+        };
+        self.refuse(kind, &cause, example, &format!("use {keep}, or {other}"));
+        Some(best)
+    }
+
+    fn refuse(&mut self, kind: &'static str, cause: &str, example: &Example, advice: &str) {
+        let finding = Finding::refusal(kind, cause, example, advice);
+        self.findings.push(finding.in_column(&self.reader.column.name));
+    }
+
+    /// Returns an option for this column, as the user can copy it.
+    fn option(&self, name: &str, value: &str) -> String {
+        format!("{name} {}={value}", shell_word(&self.reader.column.name))
+    }
+}

@@ -1,0 +1,157 @@
+//! The blanks, quotes and backslashes of a CSV file. Only the whole file shows whether they are data.
+
+use super::records::Record;
+use super::table::CsvFile;
+use crate::data::files::dialects::has_only_escapes;
+use crate::data::files::field;
+use crate::data::files::remarks::{self, Example, Finding};
+
+/// Follows the rows of the first pass.
+pub(super) struct Style<'a> {
+    file: &'a CsvFile,
+    /// Number of fields that follow a separator, and of those that then begin with a blank.
+    later_fields: u64,
+    after_blank: u64,
+    /// For each field: the number of values, of those in single quotes, and the first of the latter.
+    single_quotes: Vec<(u64, u64, Option<Example>)>,
+    /// A value with quotes as data, and one in quotes.
+    has_bare_quote: bool,
+    quoted: Option<Example>,
+    /// True after `\N` beyond the first field, where no export writes it.
+    has_null: bool,
+    /// The first backslash that begins an escape, or the first empty field beside `\N`.
+    escape: Option<Example>,
+    empty: Option<Example>,
+    has_other_backslash: bool,
+}
+
+/// The blanks that are layout.
+#[derive(Clone, Copy)]
+pub(super) struct Blanks {
+    after_separators: bool,
+    around_values: bool,
+}
+
+impl<'a> Style<'a> {
+    pub(super) fn new(file: &'a CsvFile) -> Style<'a> {
+        Style {
+            file,
+            later_fields: 0,
+            after_blank: 0,
+            single_quotes: vec![(0, 0, None); file.width],
+            has_bare_quote: false,
+            quoted: None,
+            has_null: false,
+            escape: None,
+            empty: None,
+            has_other_backslash: false,
+        }
+    }
+
+    #[inline]
+    pub(super) fn add(&mut self, record: &Record) {
+        let example = |text: &str| Example::new(record.line, text);
+        let has_backslash = record.has_backslash();
+        self.has_bare_quote |= record.has_bare_quote();
+        for (at, (values, in_quotes, first)) in self.single_quotes.iter_mut().enumerate() {
+            let (text, is_quoted) = record.field(at);
+            if is_quoted {
+                self.quoted.get_or_insert_with(|| example(text));
+                continue;
+            }
+            if text.is_empty() {
+                self.empty.get_or_insert_with(|| example(text));
+                continue;
+            }
+
+            *values += 1;
+            if field::has_single_quotes(text.trim_ascii()) {
+                *in_quotes += 1;
+                first.get_or_insert_with(|| example(text));
+            }
+            self.later_fields += u64::from(at > 0);
+            self.after_blank += u64::from(at > 0 && text.starts_with(' '));
+
+            if !has_backslash || !text.contains('\\') {
+                continue;
+            }
+            if text == field::NULL {
+                self.has_null |= at > 0;
+            } else if has_only_escapes(text) {
+                self.escape.get_or_insert_with(|| example(text));
+            } else {
+                self.has_other_backslash = true;
+            }
+        }
+    }
+
+    /// Returns the refusals. sqlite3's `.import` takes all these characters as they are.
+    pub(super) fn findings(&self) -> Vec<Finding> {
+        let CsvFile { layout, options, .. } = self.file;
+        let mut findings = Vec::new();
+        if options.keeps_text || options.escapes {
+            return findings;
+        }
+
+        let has_tabs = layout.separator == b'\t';
+        let has_own_quote = options.quote.is_some() || options.no_quotes;
+        let is_mostly_quoted = |(values, in_quotes, _): &&(u64, u64, _)| 2 * in_quotes > *values;
+        let in_quotes =
+            self.single_quotes.iter().find(is_mostly_quoted).and_then(|it| it.2.as_ref());
+        // Many programs only join their values with tabs or bars.
+        let may_lack_quoting = (has_tabs || layout.separator == b'|') && self.has_bare_quote;
+        // With `\N` for NULL, an empty field is the empty text.
+        let empty = self.empty.as_ref().filter(|_| self.has_null && has_tabs);
+        let may_have_escapes = !self.has_other_backslash && (self.has_null || has_tabs);
+
+        for (remark, example) in [
+            (remarks::QUOTES, in_quotes.filter(|_| !has_own_quote)),
+            (
+                remarks::LOST_QUOTES,
+                self.quoted.as_ref().filter(|_| may_lack_quoting && !has_own_quote),
+            ),
+            (remarks::ESCAPES, self.escape.as_ref().or(empty).filter(|_| may_have_escapes)),
+        ] {
+            findings.extend(example.map(|example| Finding::at(remark, example)));
+        }
+        findings
+    }
+
+    pub(super) fn blanks(&self) -> Blanks {
+        let CsvFile { layout, options, first, .. } = self.file;
+        let names =
+            || (0..first.width()).map(|at| first.field(at)).filter(|(_, is_quoted)| !is_quoted);
+        let has_padded_name = |is_padded: fn(&str) -> bool| {
+            layout.has_header && names().any(|(name, _)| is_padded(name) && !name.trim().is_empty())
+        };
+        let follow_all = self.later_fields > 0 && self.after_blank == self.later_fields;
+        let after_separators =
+            follow_all && (!options.as_sqlite3 || has_padded_name(|it| it.starts_with(' ')));
+
+        // A table with aligned columns also has blanks before its separators.
+        let is_padded_at_end =
+            |at: usize| matches!(first.field(at), (name, false) if name.ends_with(' '));
+        let pads_all =
+            layout.has_header && first.width() > 1 && (0..first.width() - 1).all(is_padded_at_end);
+        let is_aligned = pads_all || after_separators && has_padded_name(|it| it.ends_with(' '));
+        Blanks { after_separators, around_values: options.trim || is_aligned }
+    }
+}
+
+impl Blanks {
+    #[inline]
+    pub(super) fn trim(self, text: &str, field: usize) -> &str {
+        if self.around_values {
+            text.trim()
+        } else if self.after_separators && field > 0 {
+            text.trim_start_matches(' ')
+        } else {
+            text
+        }
+    }
+
+    pub(super) fn description(self) -> Option<String> {
+        let place = if self.around_values { "around values" } else { "after separators" };
+        (self.around_values || self.after_separators).then(|| format!("blanks {place} removed"))
+    }
+}

@@ -1,0 +1,192 @@
+//! Writes rows as CSV or TSV.
+//!
+//! *Invariant*: each form is chosen by asking the reader, so an import into a table with the same
+//! types gives equal rows, and refuses none.
+
+use std::fmt::Write as _;
+
+use quire_client::Value;
+use quire_client::wire::ValueRef;
+
+use crate::output::table::needs_guard;
+
+use super::footer::{self, Sums};
+use super::header::{self, repeats};
+use super::layout::SEPARATORS;
+use super::records::is_dashes;
+use super::table::holds_rows;
+use crate::data::files::column::{Column, Kind};
+use crate::data::files::field::{self, Field, NULL, Notation};
+use crate::data::files::plan::Options;
+use crate::data::files::reading::Reader;
+use crate::data::files::values::dates;
+use crate::data::files::values::numbers::{self, Decimal, float_text};
+
+pub struct Writer {
+    readers: Vec<Reader>,
+    separator: u8,
+    /// Those of the import that reads the file.
+    options: Options,
+    /// The fields of the current row, each with a flag for its quotes.
+    fields: Vec<(String, bool)>,
+    /// The first field of the row before.
+    above: String,
+    sums: Sums,
+    /// Number of texts that got a `'`.
+    pub guarded: u64,
+}
+
+impl Writer {
+    /// Unless it is `exact`, it puts `'` before a text that a spreadsheet would run.
+    pub fn new(columns: &[Column], separator: u8, exact: bool) -> Writer {
+        let options = Options { exact, ..Options::default() };
+        Writer {
+            readers: columns.iter().map(|it| Reader::new(it.clone(), &options)).collect(),
+            separator,
+            options,
+            fields: vec![(String::new(), false); columns.len()],
+            above: String::new(),
+            sums: Sums::default(),
+            guarded: 0,
+        }
+    }
+
+    pub fn write_header(&mut self, out: &mut String) {
+        for (field, Reader { column, .. }) in self.fields.iter_mut().zip(&self.readers) {
+            let guard = guard(column.name.as_bytes(), &self.options);
+            *field = (format!("{guard}{}", column.name), !header::is_word(&column.name));
+        }
+        self.write_fields(out);
+    }
+
+    pub fn write_row(&mut self, out: &mut String, row: &[Value]) {
+        for (at, value) in row.iter().enumerate() {
+            self.set_field(at, value.as_ref().stored());
+        }
+        self.mark_as_data(row);
+        self.write_fields(out);
+        self.above.clone_from(&self.fields[0].0);
+    }
+
+    fn set_field(&mut self, at: usize, value: ValueRef<'_>) {
+        let reader = &self.readers[at];
+        let column = &reader.column;
+        let (text, is_quoted) = &mut self.fields[at];
+        text.clear();
+        *is_quoted = false;
+
+        let _infallible = match value {
+            ValueRef::Integer(number) => write!(text, "{number}"),
+            ValueRef::Float(number) => text.write_str(&float_text(number)),
+            ValueRef::Blob(blob) => write!(text, "x'{}'", hex::encode(blob)),
+            ValueRef::Text(bytes) => {
+                let guard = guard(bytes, &self.options);
+                self.guarded += guard.len() as u64;
+                text.extend([guard, &String::from_utf8_lossy(bytes)]);
+                *is_quoted = is_unusual(text, reader, &self.options);
+
+                let is_kept = || {
+                    let needs_quotes = field::needs_quotes(text, self.separator);
+                    let notation =
+                        if needs_quotes { Notation::Quoted } else { Notation::MarkedText };
+                    reader.is_always_text(Field { text, notation }, &self.options)
+                        && !holds_rows(text, self.separator, self.readers.len())
+                };
+                if str::from_utf8(bytes).is_err() || *is_quoted && !is_kept() {
+                    self.fields[at] = cast(bytes);
+                }
+                return;
+            }
+            _ => return,
+        };
+
+        if matches!(value, ValueRef::Blob(_)) {
+            return;
+        }
+        // A fourth digit shows that the point of 1.125 groups no thousands.
+        if self.separator != b','
+            && !column.is_searched
+            && text.contains('.')
+            && numbers::parse(text, Decimal::Comma).is_some()
+        {
+            text.push('0');
+        }
+        // Digits alone mean bytes in a BLOB column, and perhaps a day in one for dates.
+        let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_day_count(text));
+        if (column.kind == Kind::Blob || may_be_day) && !text.starts_with('-') {
+            text.insert(0, '+');
+        }
+    }
+
+    /// Changes a row that a reader would take for an empty one, a header, totals or a note.
+    fn mark_as_data(&mut self, row: &[Value]) {
+        let texts = || self.fields.iter().map(|(text, _)| text.as_str());
+        let is_name = |text: &str| {
+            self.readers.iter().any(|it| {
+                repeats(text.trim_start_matches('\''), it.column.name.trim_start_matches('\''))
+            })
+        };
+        let is_like_header = texts().all(is_name);
+        let is_alone = texts().skip(1).all(|text| text.trim().is_empty());
+        let first = &self.fields[0].0;
+        let is_like_note = is_alone && footer::begins_notes(first, &self.above, self.fields.len());
+        let compared = self.sums.add(texts());
+        let has_label = texts().take(2).any(|it| footer::is_totals_label(it, compared.sums > 0));
+        let is_like_totals = has_label || compared.has_sums();
+
+        if row.iter().all(|value| *value == Value::Null) {
+            self.fields[0].0.push_str(NULL);
+            return;
+        }
+        if !is_like_header && !is_like_note && !is_like_totals {
+            return;
+        }
+        for (at, value) in row.iter().enumerate() {
+            let (text, is_quoted) = &mut self.fields[at];
+            match value.as_ref().stored() {
+                ValueRef::Null if at == 0 => text.push_str(NULL),
+                ValueRef::Text(_) if text.starts_with("CAST(") && !*is_quoted => {}
+                ValueRef::Text(bytes)
+                    if is_like_header || field::needs_quotes(text, self.separator) && at == 0 =>
+                {
+                    self.fields[at] = cast(bytes);
+                }
+                ValueRef::Text(_) => *is_quoted = true,
+                _ => {}
+            }
+        }
+    }
+
+    fn write_fields(&self, out: &mut String) {
+        for (text, is_quoted) in &self.fields {
+            if *is_quoted {
+                out.extend(["\"", &text.replace('"', "\"\""), "\""]);
+            } else {
+                out.push_str(text);
+            }
+            out.push(self.separator.into());
+        }
+        out.pop();
+        out.push_str("\r\n");
+    }
+}
+
+fn guard(text: &[u8], options: &Options) -> &'static str {
+    if !options.exact && needs_guard(text) { "'" } else { "" }
+}
+
+fn cast(bytes: &[u8]) -> (String, bool) {
+    (format!("CAST(x'{}' AS TEXT)", hex::encode(bytes)), false)
+}
+
+/// True when a text needs quotes: without them, a reader could take it for something else.
+pub(super) fn is_unusual(text: &str, reader: &Reader, options: &Options) -> bool {
+    let is_special = |byte: u8| matches!(byte, b'"' | b'\\') || byte.is_ascii_control();
+    text.is_empty()
+        || text.bytes().any(|byte| SEPARATORS.contains(&byte) || is_special(byte))
+        || field::has_single_quotes(text)
+        || is_dashes(text)
+        || text.trim() != text
+        || text.starts_with(quire_text::is_invisible)
+        || !reader.is_always_text(Field { text, notation: Notation::Bare }, options)
+}

@@ -1,0 +1,302 @@
+//! Turns the fields of one column into values, by the reading that the first pass has chosen.
+
+use quire_client::Value;
+
+use crate::output::table::needs_guard;
+
+use super::column::{Column, Kind, Sample};
+use super::field::{self, Field, Notation};
+use super::plan::Options;
+use super::values::booleans::{self, Booleans};
+use super::values::dates::{self, Form, Moment};
+use super::values::numbers::{self, Amount, Decimal, Look};
+use super::values::{is_gap, is_null_marker};
+
+/// The readings that a column's type and its stored values allow.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Allowed {
+    /// The file chooses the type.
+    NewType,
+    /// The user's column has no type, so the file may also mix texts and numbers.
+    Any,
+    Numbers,
+    Dates,
+    DatesOrText,
+    Bytes,
+    Text,
+    /// See [`Reading::Mixed`].
+    Mixed,
+}
+
+impl Allowed {
+    pub(super) fn of(column: &Column, options: &Options) -> Allowed {
+        let is_given = options.type_of(&column.name).is_some();
+        // A column that holds `31/01/2026` or `t` gets more of the same.
+        let has_own_spelling =
+            column.sample == Sample::Text && column.spelling.date_format.is_none() && !is_given;
+        let has_numbers = column.sample == Sample::Number;
+        match column.kind {
+            _ if column.awaits_type && !options.keeps_text => Allowed::NewType,
+            Kind::Text if is_given || options.as_sqlite3 || has_own_spelling => Allowed::Text,
+            Kind::Text => Allowed::DatesOrText,
+            Kind::Number if column.is_boolean && has_own_spelling => Allowed::Mixed,
+            Kind::Number => Allowed::Numbers,
+            Kind::Loose if column.is_date && !has_own_spelling && !has_numbers => Allowed::Dates,
+            Kind::Loose => Allowed::Mixed,
+            Kind::Any | Kind::Blob if options.keeps_text => Allowed::Text,
+            Kind::Any if column.is_searched || has_own_spelling => Allowed::Mixed,
+            Kind::Any => Allowed::Any,
+            Kind::Blob => Allowed::Bytes,
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Reading {
+    Text,
+    /// A plain number is a number, and all else is text.
+    Mixed,
+    Numbers(Decimal),
+    Booleans,
+    /// By the first of these forms that fits. Dates that SQLite reads stay as they are.
+    Dates(Vec<Form>),
+    Bytes,
+}
+
+/// What a field is, before its column's reading is known.
+pub(super) enum Class<'a> {
+    /// The same in each reading.
+    Fixed(Value),
+    /// A text in each reading.
+    Text,
+    Empty,
+    /// NULL, unless the column is read as text.
+    Gap(&'a str),
+    Word(&'a str),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Reader {
+    pub column: Column,
+    pub allowed: Allowed,
+    pub reading: Reading,
+    /// True when `--type` names the column. That confirms what the type does to its values.
+    pub is_given: bool,
+    pub booleans: Vec<Booleans>,
+    /// True when the column has a word of `--null` without quotes. With quotes it is then a text.
+    pub has_bare_null: bool,
+    /// True when a bare `NA` is NULL among texts too.
+    pub na_is_null: bool,
+}
+
+impl Reader {
+    pub(super) fn new(column: Column, options: &Options) -> Reader {
+        Reader {
+            allowed: Allowed::of(&column, options),
+            reading: Reading::Text,
+            is_given: options.type_of(&column.name).is_some(),
+            booleans: booleans::given_for(&column, &options.booleans),
+            has_bare_null: false,
+            na_is_null: false,
+            column,
+        }
+    }
+
+    #[inline]
+    pub(super) fn classify<'a>(&self, field: Field<'a>, options: &Options) -> Class<'a> {
+        let word = field.text.trim();
+        let is_bare = field.notation == Notation::Bare;
+        if options.means_null(word, &self.column.name) && (is_bare || !self.has_bare_null) {
+            return Class::Fixed(Value::Null);
+        }
+        if is_bare
+            && !options.keeps_text
+            && let Some(value) = field::literal(field.text)
+        {
+            return Class::Fixed(value);
+        }
+        if let Some(boolean) = self.booleans.iter().find_map(|words| words.value_of(word)) {
+            return Class::Fixed(Value::Integer(boolean.into()));
+        }
+
+        if !is_bare && self.is_meant_as_text(word, field.notation, options) {
+            Class::Text
+        } else if word.is_empty() {
+            Class::Empty
+        } else if is_gap(word) {
+            Class::Gap(word)
+        } else {
+            Class::Word(word)
+        }
+    }
+
+    /// An export must be able to put any text into any column, so quotes can overrule a reading.
+    /// They never choose a type, because many programs put them around numbers.
+    fn is_meant_as_text(&self, word: &str, notation: Notation, options: &Options) -> bool {
+        let says_nothing = matches!(notation, Notation::AlwaysQuoted | Notation::JsonValue);
+        if says_nothing || self.is_given || options.names_dates(&self.column.name) {
+            return false;
+        }
+
+        let is_marked = notation == Notation::MarkedText;
+        let column = &self.column;
+        let is_form = |text: &str| Form::new(text, &options.zone).read(word, options).is_some();
+        match self.allowed {
+            Allowed::NewType => false,
+            Allowed::Numbers => {
+                let is_number =
+                    numbers::by_any_mark(word).is_some() && word.contains(char::is_numeric);
+                is_marked && !word.is_empty() && !is_number
+            }
+            Allowed::DatesOrText if column.spelling.date_format.is_some() => false,
+            _ if options.date_forms(&column.name).any(is_form) => false,
+            // JSON has no second way to write a text, so all but the usual forms of dates stay.
+            Allowed::Dates if notation == Notation::JsonString => {
+                let is_other_date = !dates::begins_with_iso_date(word) && dates::is_date(word);
+                !(is_other_date || is_gap(word) || word.is_empty())
+            }
+            Allowed::Dates => is_marked,
+            Allowed::DatesOrText => is_marked || column.sample != Sample::Date,
+            Allowed::Bytes => !word.is_empty() || notation == Notation::JsonString,
+            Allowed::Any | Allowed::Text | Allowed::Mixed => true,
+        }
+    }
+
+    #[inline]
+    pub(super) fn read(&self, field: Field<'_>, options: &Options) -> Value {
+        let value = match self.classify(field, options) {
+            Class::Fixed(value) => Some(value),
+            Class::Text => None,
+            Class::Empty => self.read_empty(field, options),
+            Class::Gap(word) => self.is_null(word, field.notation, options).then_some(Value::Null),
+            Class::Word(word) => self.read_word(Field { text: word, ..field }, options),
+        };
+        value.unwrap_or_else(|| match field.notation {
+            Notation::JsonString | Notation::JsonValue => field.text.into(),
+            _ => unguarded(field.text, options).into(),
+        })
+    }
+
+    fn needs_text(&self) -> bool {
+        self.column.is_not_null && self.column.kind == Kind::Text
+    }
+
+    /// Returns `None` for a text.
+    fn read_empty(&self, field: Field<'_>, options: &Options) -> Option<Value> {
+        if options.keeps_text || self.needs_text() {
+            return None;
+        }
+        let is_null = match (&self.reading, field.notation) {
+            (Reading::Bytes, Notation::Bare) => true,
+            (Reading::Bytes, _) => return Some(Value::Blob(Vec::new().into())),
+            (Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_), _) => true,
+            // With escapes, only `\N` means NULL among texts.
+            (_, Notation::Bare | Notation::AlwaysQuoted) => {
+                field.text.is_empty() && !options.escapes
+            }
+            _ => false,
+        };
+        is_null.then_some(Value::Null)
+    }
+
+    pub(super) fn is_null(&self, gap: &str, notation: Notation, options: &Options) -> bool {
+        match self.reading {
+            _ if self.needs_text() => false,
+            Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_) | Reading::Bytes => true,
+            _ if self.is_given || options.as_sqlite3 || options.escapes => false,
+            _ if notation != Notation::Bare => false,
+            // If each text has quotes, a bare word is none.
+            _ => options.quotes_all || is_null_marker(gap) || gap == "NA" && self.na_is_null,
+        }
+    }
+
+    /// Returns `None` for a text.
+    #[inline]
+    fn read_word(&self, field: Field<'_>, options: &Options) -> Option<Value> {
+        let word = field.text;
+        let number = |decimal| Some(field.number(decimal)?.amount.into());
+        let boolean = || Some(Value::Integer(booleans::usual(word, &self.column)?.into()));
+        let converted = || number(Decimal::Point).filter(|_| self.column.converts(word));
+        match &self.reading {
+            Reading::Text => None,
+            Reading::Numbers(decimal) => number(*decimal).or_else(boolean),
+            Reading::Booleans => boolean().or_else(|| number(Decimal::Point)),
+            Reading::Bytes => field.bytes_or_number(),
+            Reading::Dates(forms) => match Reader::read_date(forms, word, options) {
+                Some(moment) => Some(moment.to_string().into()),
+                None if dates::is_readable(word) => Some(word.into()),
+                None => converted(),
+            },
+            // A type such as JSON keeps `true` as it is.
+            Reading::Mixed if self.column.kind == Kind::Loose => converted(),
+            Reading::Mixed if field.notation == Notation::JsonValue => {
+                let exact = field.number(Decimal::Point).filter(|it| it.look != Look::Code);
+                exact.map(|number| number.amount.into()).or_else(boolean)
+            }
+            Reading::Mixed => self.plain_number(word),
+        }
+    }
+
+    /// Returns `None` if no form fits, or the date stays as it is.
+    #[inline]
+    pub(super) fn read_date(forms: &[Form], word: &str, options: &Options) -> Option<Moment> {
+        // A form of the user may give another meaning to what looks like ISO's form.
+        if options.date_format.is_empty() && dates::is_readable(word) {
+            return None;
+        }
+        forms.iter().find_map(|form| form.read(word, options))
+    }
+
+    /// Reads a number whose spelling says no more than its value.
+    fn plain_number(&self, word: &str) -> Option<Value> {
+        let number = numbers::parse(word, Decimal::Point).filter(|it| it.look == Look::Plain)?;
+        let is_usual = match number.amount {
+            // FTS finds a value by its spelling.
+            Amount::Float(float) if self.column.is_searched => numbers::float_text(float) == word,
+            // `1.10` may be a code. An export writes only `1.0`, and `1.1250` in TSV.
+            Amount::Float(_) => {
+                !number.fraction.ends_with('0') || matches!(number.fraction.len(), 1 | 4)
+            }
+            Amount::Integer(_) => word != "-0",
+        };
+        is_usual.then_some(number.amount.into())
+    }
+
+    /// True when a field is read as a text, whatever else its column has.
+    pub(super) fn is_always_text(&self, field: Field<'_>, options: &Options) -> bool {
+        let word = match self.classify(field, options) {
+            Class::Text => return true,
+            Class::Word(word) => word,
+            Class::Empty => return self.needs_text(),
+            Class::Fixed(_) | Class::Gap(_) => return false,
+        };
+        let is_rewritten = || {
+            let is_count = self.column.is_named_date() && dates::may_be_day_count(word);
+            if dates::is_readable(word) {
+                word != field.text
+            } else {
+                is_count || dates::detect(word, options).next().is_some()
+            }
+        };
+        let is_number = || numbers::by_any_mark(word).is_some();
+        match self.allowed {
+            Allowed::Text => true,
+            Allowed::DatesOrText => !is_rewritten(),
+            Allowed::Dates => dates::is_readable(word) && !is_rewritten(),
+            Allowed::Mixed => !is_number(),
+            Allowed::Any | Allowed::NewType => {
+                !is_number() && !is_rewritten() && booleans::usual(word, &self.column).is_none()
+            }
+            Allowed::Numbers | Allowed::Bytes => false,
+        }
+    }
+}
+
+/// Removes the `'` that an export puts before a formula.
+#[inline]
+pub(super) fn unguarded<'a>(text: &'a str, options: &Options) -> &'a str {
+    let is_guarded = |rest: &&str| {
+        !options.exact && (options.guarded || !options.as_sqlite3) && needs_guard(rest.as_bytes())
+    };
+    text.strip_prefix('\'').filter(is_guarded).unwrap_or(text)
+}

@@ -1,0 +1,245 @@
+//! The first pass over a column: it keeps the readings that fit all values.
+//!
+//! *Invariant*: they follow from all values of the file, not from a sample.
+
+use quire_client::Value;
+
+use super::amounts::Amounts;
+use super::column::Column;
+use super::field::{Field, Notation};
+use super::plan::Options;
+use super::reading::{Allowed, Class, Reader, Reading};
+use super::remarks::Example;
+use super::values::booleans;
+use super::values::dates::{self, Form, Moment};
+use super::values::numbers::{self, Amount, Decimal, Look};
+
+/// One way to read a column.
+pub(super) struct Candidate {
+    pub reading: Reading,
+    /// The first value that it does not fit. It is not tried after that.
+    pub misfit: Option<Example>,
+    pub amounts: Amounts,
+    /// The first year of two digits that may be in two centuries.
+    pub century: Option<Example>,
+}
+
+/// What a candidate makes of a value.
+#[derive(PartialEq)]
+enum Meaning {
+    Amount(Amount),
+    Moment(Moment),
+    /// The same as for any other candidate that fits.
+    Plain,
+}
+
+pub(super) struct Survey {
+    pub reader: Reader,
+    pub candidates: Vec<Candidate>,
+    /// The user's forms of dates, and that of the column's earlier files.
+    given_forms: Vec<Form>,
+    /// True when only those forms may read the column: one names it, or fits its first value.
+    pub is_demanded: bool,
+    /// Number of values that need a reading.
+    pub words: u64,
+    /// The first value that two candidates read differently.
+    pub unclear: Option<Example>,
+    /// The first value, as long as each may be a spreadsheet's count of days.
+    pub day_count: Option<Example>,
+    /// The first word for a gap, and how it is written.
+    pub gap: Option<(String, Notation)>,
+    pub has_blob: bool,
+    pub has_marked_text: bool,
+    /// True after a value that is no code of capital letters.
+    pub has_prose: bool,
+    /// `None` until the column has a string of JSON, and false once it has a number or a boolean.
+    pub has_only_strings: Option<bool>,
+}
+
+impl Survey {
+    pub(super) fn new(column: Column, options: &Options) -> Survey {
+        let reader = Reader::new(column, options);
+        let Reader { column, allowed, is_given, .. } = &reader;
+        let numbers = [Decimal::Point, Decimal::Comma].map(Reading::Numbers);
+        let dates = Reading::Dates(Vec::new());
+        let readings = match allowed {
+            _ if !reader.booleans.is_empty() => vec![Reading::Booleans],
+            Allowed::NewType | Allowed::Any => [numbers, [Reading::Booleans, dates]].concat(),
+            Allowed::Numbers => numbers.into(),
+            Allowed::Dates | Allowed::DatesOrText => vec![dates],
+            Allowed::Bytes => vec![Reading::Bytes],
+            Allowed::Mixed => vec![Reading::Mixed],
+            Allowed::Text => Vec::new(),
+        };
+
+        let is_named = options.names_dates(&column.name);
+        let takes_forms = *allowed != Allowed::Numbers && (!is_given || column.is_date || is_named);
+        let forms = options.date_forms(&column.name).chain(column.spelling.date_format.as_deref());
+        let forms = forms.filter(|_| takes_forms).map(|text| Form::new(text, &options.zone));
+        Survey {
+            candidates: readings.into_iter().map(Candidate::new).collect(),
+            given_forms: forms.collect(),
+            is_demanded: false,
+            words: 0,
+            unclear: None,
+            day_count: None,
+            gap: None,
+            has_blob: false,
+            has_marked_text: false,
+            has_prose: false,
+            has_only_strings: None,
+            reader,
+        }
+    }
+
+    #[inline]
+    pub(super) fn add(&mut self, field: Field<'_>, line: u64, options: &Options) {
+        match field.notation {
+            Notation::JsonString => _ = self.has_only_strings.get_or_insert(true),
+            Notation::JsonValue => self.has_only_strings = Some(false),
+            _ => {}
+        }
+        match self.reader.classify(field, options) {
+            Class::Word(word) => self.add_word(word, field.notation, line, options),
+            Class::Gap(word) => {
+                _ = self.gap.get_or_insert_with(|| (word.to_owned(), field.notation))
+            }
+            Class::Fixed(Value::Blob(_)) => self.has_blob = true,
+            Class::Fixed(Value::Null) if field.notation == Notation::Bare => {
+                let name = &self.reader.column.name;
+                self.reader.has_bare_null |= options.means_null(field.text.trim(), name);
+            }
+            Class::Text => self.has_marked_text |= field.notation == Notation::MarkedText,
+            Class::Fixed(_) | Class::Empty => {}
+        }
+    }
+
+    #[inline]
+    fn add_word(&mut self, word: &str, notation: Notation, line: u64, options: &Options) {
+        let example = || Example::new(line, word);
+        if self.words == 0 {
+            self.try_given_forms(word, options);
+            self.day_count = Some(example());
+        }
+        self.words += 1;
+        self.has_prose = self.has_prose || !word.bytes().all(|byte| byte.is_ascii_uppercase());
+        self.day_count
+            .take_if(|_| notation == Notation::JsonValue || !dates::may_be_day_count(word));
+        self.detect_forms(word, notation, options);
+
+        let mut previous = None;
+        for candidate in self.candidates.iter_mut().filter(|it| it.misfit.is_none()) {
+            let Some(meaning) =
+                candidate.add(&self.reader, Field { text: word, notation }, line, options)
+            else {
+                candidate.misfit = Some(example());
+                continue;
+            };
+            if previous.as_ref().is_some_and(|previous| *previous != meaning) {
+                self.unclear.get_or_insert_with(example);
+            }
+            previous = Some(meaning);
+        }
+    }
+
+    fn try_given_forms(&mut self, first: &str, options: &Options) {
+        let fits = |form: &Form| form.read(first, options).is_some();
+        let is_named =
+            options.names_dates(&self.reader.column.name) && !self.given_forms.is_empty();
+        self.is_demanded = is_named || self.given_forms.iter().any(fits);
+        if self.is_demanded {
+            self.candidates = vec![Candidate::new(Reading::Dates(self.given_forms.clone()))];
+        }
+    }
+
+    /// At the first date that SQLite cannot read, makes a candidate of each form that can.
+    #[inline]
+    fn detect_forms(&mut self, word: &str, notation: Notation, options: &Options) {
+        let Some(Candidate { reading: Reading::Dates(forms), misfit: None, .. }) =
+            self.candidates.last()
+        else {
+            return;
+        };
+        let column = &self.reader.column;
+        if !forms.is_empty()
+            || dates::is_readable(word)
+            || notation == Notation::JsonValue
+            || column.is_named_label()
+        {
+            return;
+        }
+
+        let compact = dates::compact(word, options).filter(|_| column.is_date);
+        let forms: Vec<Form> = dates::detect(word, options).cloned().chain(compact).collect();
+        if !forms.is_empty() {
+            self.candidates.pop();
+            let readings = forms.into_iter().map(|form| Reading::Dates(vec![form]));
+            self.candidates.extend(readings.map(Candidate::new));
+        }
+    }
+}
+
+impl Candidate {
+    fn new(reading: Reading) -> Candidate {
+        Candidate { reading, misfit: None, amounts: Amounts::default(), century: None }
+    }
+
+    /// Returns `None` if the value does not fit.
+    #[inline]
+    fn add(
+        &mut self,
+        reader: &Reader,
+        field: Field<'_>,
+        line: u64,
+        options: &Options,
+    ) -> Option<Meaning> {
+        let word = field.text;
+        let column = &reader.column;
+        let is_boolean = || booleans::usual(word, column).is_some();
+        let fits = match &self.reading {
+            Reading::Numbers(decimal) => {
+                let Some(mut number) = field.number(*decimal) else {
+                    return ((column.is_boolean || column.is_integer) && is_boolean())
+                        .then_some(Meaning::Plain);
+                };
+                if field.notation == Notation::JsonValue && number.look == Look::Either {
+                    number.look = Look::Plain;
+                }
+                return self
+                    .amounts
+                    .add(number, word, line)
+                    .then_some(Meaning::Amount(number.amount));
+            }
+            Reading::Dates(forms) => {
+                let Some(moment) = Reader::read_date(forms, word, options) else {
+                    return (dates::is_readable(word) || column.converts(word))
+                        .then_some(Meaning::Plain);
+                };
+                if moment.short_year.is_some_and(dates::has_two_centuries) {
+                    self.century.get_or_insert_with(|| Example::new(line, word));
+                }
+                return Some(Meaning::Moment(moment));
+            }
+            Reading::Mixed => {
+                let number = numbers::parse(word, Decimal::Point).filter(|_| column.converts(word));
+                number.is_none_or(|number| self.amounts.add(number, word, line))
+            }
+            Reading::Booleans if reader.booleans.is_empty() => is_boolean(),
+            Reading::Booleans => is_boolean() || booleans::is_plain_bit(word, &reader.booleans),
+            // A view says BLOB for a column without a type, where `10` is no byte.
+            Reading::Bytes if column.may_lack_type && !reader.is_given => word.starts_with("\\x"),
+            Reading::Bytes => field.bytes_or_number().is_some(),
+            Reading::Text => true,
+        };
+        fits.then_some(Meaning::Plain)
+    }
+
+    /// Returns the decimal mark or the form of dates, as an option names it.
+    pub(super) fn name(&self) -> &str {
+        match &self.reading {
+            Reading::Numbers(decimal) => decimal.name(),
+            Reading::Dates(forms) => forms.first().map_or("", |form| &form.text),
+            _ => "",
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Numbers as people write them: `1,250.50`, `1.250,50 €`, `(42.75)`, `9.5%`.
+
+use std::borrow::Cow;
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+use quire_client::Value;
+
+/// What may stand before or after a number. A lone letter is missing, because of `12a` and `5k`.
+const UNITS: &str = "$ € £ ¥ ￥ ₹ ₽ ₩ ₺ ₪ ₫ ₴ ₦ ₱ ฿ US$ R$ A$ C$ kr kr. zł Kč Ft Rs Rs. AUD BRL CAD \
+                     CHF CNY CZK DKK EUR GBP HKD HUF INR JPY MXN NOK NZD PLN SEK SGD USD ZAR % ‰ ° \
+                     °C °F kg mg lb lbs oz km cm mm ml kW kWh";
+
+/// Units that count only after a blank.
+const LETTER_UNITS: [&str; 3] = ["g", "m", "l"];
+
+const GROUP_BLANKS: [char; 3] = [' ', '\u{a0}', '\u{202f}'];
+
+/// An amount of money has at most this many decimals. A longer fraction was measured or computed.
+const EXACT_DECIMALS_MAX: usize = 6;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Decimal {
+    /// 1,234.5
+    #[value(alias = ".")]
+    Point,
+    /// 1.234,5
+    #[value(alias = ",")]
+    Comma,
+}
+
+impl Decimal {
+    pub(crate) fn name(self) -> &'static str {
+        if self == Decimal::Point { "point" } else { "comma" }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Amount {
+    Integer(i64),
+    Float(f64),
+}
+
+impl Amount {
+    /// True for an integer that a float may not hold.
+    pub(crate) fn is_large(self) -> bool {
+        matches!(self, Amount::Integer(it) if it.unsigned_abs() > 1 << f64::MANTISSA_DIGITS)
+    }
+
+    pub(crate) fn to_float(self) -> f64 {
+        match self {
+            Amount::Integer(integer) => integer as f64,
+            Amount::Float(float) => float,
+        }
+    }
+}
+
+impl From<Amount> for Value {
+    fn from(amount: Amount) -> Value {
+        match amount {
+            Amount::Integer(integer) => Value::Integer(integer),
+            Amount::Float(float) => Value::Float(float),
+        }
+    }
+}
+
+/// What the spelling of a number says about its meaning.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Look {
+    /// Digits with at most a minus, a decimal mark and an exponent.
+    Plain,
+    /// With groups, a unit or another sign.
+    Formatted,
+    /// `+49`, `12E3` and `(212)` are codes, unless their column shows amounts.
+    Either,
+    /// `555 123 456` is a code if all its neighbours are as long.
+    Spaced,
+    /// As a number, it would lose leading zeros or last digits.
+    Code,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Number<'a> {
+    pub amount: Amount,
+    pub look: Look,
+    /// Empty if there is none.
+    pub unit: &'a str,
+    /// The digits after the decimal mark.
+    pub fraction: &'a str,
+}
+
+pub(crate) fn by_any_mark(text: &str) -> Option<Number<'_>> {
+    parse(text, Decimal::Point).or_else(|| parse(text, Decimal::Comma))
+}
+
+/// Reads a number with this decimal mark. The other mark may group thousands.
+#[inline]
+pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<Number<'_>> {
+    let Ok(integer) = text.parse() else { return parse_formatted(text, decimal) };
+    let look = if has_leading_zeros(text.trim_start_matches(['-', '+'])) {
+        Look::Code
+    } else if text.starts_with('+') {
+        Look::Either
+    } else {
+        Look::Plain
+    };
+    Some(Number { amount: Amount::Integer(integer), look, unit: "", fraction: "" })
+}
+
+fn has_leading_zeros(digits: &str) -> bool {
+    matches!(digits.as_bytes(), [b'0', b'0'..=b'9', ..])
+}
+
+fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
+    let mark = if decimal == Decimal::Comma { ',' } else { '.' };
+    let Some(first_digit) = text.bytes().position(|byte| byte.is_ascii_digit()) else {
+        return infinity(text);
+    };
+    let end = text.bytes().rposition(|byte| byte.is_ascii_digit())? + 1;
+    let before = &text[..first_digit];
+    let has_bare_mark = before.ends_with(mark) && !before.contains(char::is_alphabetic);
+    let start = first_digit - usize::from(has_bare_mark);
+    let digits = &text[start..end];
+    let frame = Frame::parse(&text[..start], &text[end..])?;
+
+    let mantissa = digits.split(['e', 'E']).next()?;
+    let fraction = mantissa.split_once(mark).map_or("", |(_, fraction)| fraction);
+    let plain = ungrouped(digits, mark)?;
+    let is_grouped = plain.len() < digits.len();
+    if is_grouped && digits.parse::<Ipv4Addr>().is_ok() {
+        return None;
+    }
+
+    let mut loses_digits = has_leading_zeros(&plain);
+    let amount = if let Ok(integer) = plain.parse::<i64>() {
+        Amount::Integer(if frame.is_negative { -integer } else { integer })
+    } else {
+        let float: f64 = plain.parse().ok()?;
+        loses_digits |= is_spoiled(&plain, fraction, float);
+        Amount::Float(if frame.is_negative { -float } else { float })
+    };
+
+    let has_odd_exponent = mantissa.len() < digits.len() && !digits.contains(['+', '-']);
+    let is_whole = fraction.is_empty() && frame.unit.is_empty();
+    let look = if loses_digits {
+        Look::Code
+    } else if is_whole && (has_odd_exponent || text.starts_with(['+', '('])) {
+        Look::Either
+    } else if is_whole && digits.contains(' ') {
+        Look::Spaced
+    } else if is_grouped || !matches!(&text[..start], "" | "-" | "+") || end < text.len() {
+        Look::Formatted
+    } else {
+        Look::Plain
+    };
+    Some(Number { amount, look, unit: frame.unit, fraction })
+}
+
+/// Reads what R, pandas and the shell write.
+fn infinity(text: &str) -> Option<Number<'_>> {
+    let is_infinity = matches!(text.strip_prefix('-').unwrap_or(text), "Inf" | "inf" | "Infinity");
+    let amount = Amount::Float(text.parse().ok().filter(|_| is_infinity)?);
+    Some(Number { amount, look: Look::Formatted, unit: "", fraction: "" })
+}
+
+/// What stands around the digits of a number.
+struct Frame<'a> {
+    is_negative: bool,
+    unit: &'a str,
+}
+
+impl<'a> Frame<'a> {
+    fn parse(before: &'a str, after: &'a str) -> Option<Frame<'a>> {
+        if matches!(after, "" | ".") && matches!(before, "" | "-") {
+            return Some(Frame { is_negative: before == "-", unit: "" });
+        }
+
+        let is_sign = |c: char| "+-−()".contains(c);
+        let bare = |side: &'a str| side.trim_matches(|c| is_sign(c) || GROUP_BLANKS.contains(&c));
+        let unit = match (bare(before), bare(after)) {
+            ("", "") => "",
+            ("", unit) if LETTER_UNITS.contains(&unit) && after.starts_with(GROUP_BLANKS) => unit,
+            (unit, "") | ("", unit) => UNITS.split(' ').find(|known| *known == unit)?,
+            _ => return None,
+        };
+
+        let signs = |side: &str| side.chars().filter(|c| is_sign(*c)).collect::<String>();
+        let is_negative = match (&*signs(before), &*signs(after)) {
+            ("" | "+", "") => false,
+            ("-" | "−", "") | ("", "-") | ("(", ")") => true,
+            _ => return None,
+        };
+        Some(Frame { is_negative, unit })
+    }
+}
+
+/// Rewrites digits with a decimal point and without groups.
+fn ungrouped(digits: &str, mark: char) -> Option<Cow<'_, str>> {
+    let (whole, rest) = digits.split_at(digits.find([mark, 'e', 'E']).unwrap_or(digits.len()));
+    let is_digits = |group: &str| group.bytes().all(|byte| byte.is_ascii_digit());
+    if mark == '.' && is_digits(whole) {
+        return Some(digits.into());
+    }
+    if rest.contains('.') && mark == ',' {
+        return None;
+    }
+
+    let is_separator = |c: char| ".,'’".contains(c) || GROUP_BLANKS.contains(&c);
+    let groups: Vec<&str> = whole.split(is_separator).collect();
+    if let [first, middle @ .., last] = &groups[..] {
+        // India writes 12,34,567.
+        let middle_digits = if mark == '.' && first.len() < 3 { 2..=3 } else { 3..=3 };
+        let is_grouped = (1..=3).contains(&first.len())
+            && !first.starts_with('0')
+            && middle.iter().all(|group| middle_digits.contains(&group.len()))
+            && last.len() == 3;
+        is_grouped.then_some(())?;
+    }
+    let plain = groups.concat();
+    is_digits(&plain).then(|| (plain + &rest.replacen(mark, ".", 1)).into())
+}
+
+/// True when `float` cannot stand for `text`: an id or an exact amount has more digits than it
+/// holds, or the exponent is beyond its range.
+#[inline]
+fn is_spoiled(text: &str, fraction: &str, float: f64) -> bool {
+    if float.is_infinite() {
+        // SQLite writes infinity as 9.0e999.
+        return !(text.ends_with("999") && significant(text).trim_end_matches('0') == "9");
+    }
+    if float == 0.0 {
+        return !significant(text).is_empty();
+    }
+    if text.len() <= f64::DIGITS as usize || fraction.len() > EXACT_DECIMALS_MAX {
+        return false;
+    }
+    if !text.contains(['.', 'e', 'E']) {
+        return true;
+    }
+
+    // A program writes the shortest digits of a float, or a fixed number of them.
+    let digits = significant(text);
+    let shortest = digits.trim_end_matches('0');
+    shortest.len() > f64::DIGITS as usize
+        && significant(&format!("{float:e}")) != shortest
+        && significant(&format!("{float:.*e}", shortest.len().min(100) - 1)) != shortest
+}
+
+/// Returns the digits of a number, without its leading zeros and its exponent.
+pub(crate) fn significant(text: &str) -> String {
+    let mantissa = text.chars().take_while(|c| !matches!(c, 'e' | 'E'));
+    mantissa.filter(char::is_ascii_digit).skip_while(|digit| *digit == '0').collect()
+}
+
+/// True for `4.00638E+12`, which a spreadsheet writes for any number of 13 digits that begins so.
+pub(crate) fn is_shortened(text: &str) -> bool {
+    // Spreadsheets shorten a number from 12 digits on.
+    const EXPONENT_MIN: usize = 11;
+    let exponent = text.split_once("E+").and_then(|(_, exponent)| exponent.parse().ok());
+    exponent.is_some_and(|it: usize| it >= EXPONENT_MIN && significant(text).len() <= it)
+}
+
+/// Returns the shortest text that reads as this float. As in SQLite, infinity is a huge number.
+pub(crate) fn float_text(value: f64) -> String {
+    match format!("{value:?}") {
+        text if value.is_infinite() => text.replace("inf", "9.0e999"),
+        text if !text.contains('.') => text.replace('e', ".0e"),
+        text => text,
+    }
+}
