@@ -45,8 +45,7 @@ const HEADER_ADVICE: &str = "use --header if it names the columns, or --no-heade
 pub const ENCODING: Remark = refusal(
     "encoding",
     "the file has UTF-8 characters, which --encoding turns into others",
-    "leave out --encoding and correct the lines that are then refused, or use --accept \
-     encoding",
+    "use --accept encoding if that is right, or else correct the lines that are not UTF-8",
 );
 pub const ZEROS: Remark = refusal(
     "zeros",

@@ -21,10 +21,9 @@ const ROWS_MAX: u64 = 100_000;
 /// With fewer numbers above it, a row is too often their sum by chance, as in the ids 1, 2, 3.
 const TERMS_MIN: u64 = 3;
 
-const LABELS: [&str; 16] = [
+const LABELS: [&str; 15] = [
     "total",
     "totals",
-    "grand total",
     "subtotal",
     "sum",
     "summe",
@@ -43,10 +42,12 @@ const LABELS: [&str; 16] = [
 const NOTE_LABELS: [&str; 7] =
     ["source", "sources", "note", "notes", "quelle", "generated", "exported"];
 
-/// True for a label such as `Total` or `TOTAL (6)`. If the sums agree, `Account Total` is one too.
+/// True for a label such as `Total`, `TOTAL (6)` or `Account Total`. `Total Recall` is one
+/// only if a sum agrees.
 pub(super) fn is_totals_label(text: &str, has_sum: bool) -> bool {
     let label = text.split(['(', ':']).next().unwrap_or(text).trim_ascii();
-    is_any(label, &LABELS) || has_sum && label.split(' ').any(|word| is_any(word, &LABELS))
+    let last_word = label.rsplit(' ').next().unwrap_or(label);
+    is_any(last_word, &LABELS) || has_sum && label.split(' ').any(|word| is_any(word, &LABELS))
 }
 
 /// True for the last line of a shell's output, such as `(2 rows)`, and for the end of a COPY.
