@@ -103,6 +103,11 @@ async function prismaSql() {
   await check(/TEXT DEFAULT 1/);
   await db.migrate(migration("TEXT UNIQUE").split(";").slice(0, -1));
   await check(/TEXT UNIQUE/);
+  // `prisma db push` sends each statement alone.
+  for (const sql of migration("TEXT DEFAULT 2").split(";").slice(0, -1)) {
+    await adapter.executeRaw({ sql, args: [], argTypes: [] });
+  }
+  await check(/TEXT DEFAULT 2/);
   await adapter.dispose();
 }
 

@@ -151,7 +151,6 @@ async fn a_state_that_ends_with_its_request_is_refused() -> Result<()> {
     let (_cluster, mut http) = database("lone", FAMILY).await?;
     for sql in [
         "pragma \"query_only\"(0x1);",
-        "PRAGMA defer_foreign_keys=ON",
         "PRAGMA legacy_alter_table=1",
         "PRAGMA recursive_triggers=yes",
         "EXPLAIN PRAGMA recursive_triggers=yes",

@@ -1,7 +1,8 @@
 //! Settings, temporary objects and transactions that no statement can use, because their session
 //! ends with the request. The client probably wants them for its next request, which gets a new
-//! session. So they are refused. Only `foreign_keys = OFF` passes, because migration tools send it
-//! alone: `foreign_keys` refuses the writes that rely on it.
+//! session. So they are refused. But `foreign_keys = OFF` passes, because migration tools send it
+//! alone: `foreign_keys` refuses the writes that rely on it. So does `defer_foreign_keys`, which
+//! Prisma sends before it: without that setting, a broken key only fails sooner.
 //!
 //! *Invariant*: a PRAGMA that sets the default passes. So does one that ends an earlier setting.
 
@@ -47,6 +48,7 @@ pub(crate) fn unused<'a>(statements: impl Iterator<Item = &'a str>) -> Vec<&'a s
         }
     }
     settings.retain(|(setting, _)| !setting.is_default() && used & setting.bit() == 0);
+    settings.retain(|(setting, _)| setting.name() != pragma::DEFER_FOREIGN_KEYS);
     let settings = settings.into_iter().map(|(_, sql)| sql);
     begins.into_iter().chain(settings).chain(temporary).chain(auto_vacuum).collect()
 }
@@ -160,6 +162,7 @@ mod tests {
             ("PRAGMA foreign_keys=0; BEGIN; COMMIT; PRAGMA foreign_keys=1", ""),
             ("PRAGMA foreign_keys=1; DELETE FROM t; PRAGMA foreign_keys=0", ""),
             ("PRAGMA foreign_keys=0; PRAGMA foreign_keys", ""),
+            ("PRAGMA defer_foreign_keys=1", ""),
             ("PRAGMA auto_vacuum=1; VACUUM", ""),
             ("ATTACH '' AS a; DETACH a", ""),
             ("CREATE TABLE temp.t(a); ATTACH '' AS a", "CREATE TABLE temp.t(a);ATTACH '' AS a"),

@@ -248,7 +248,6 @@ async fn any_other_lone_state_fails_or_the_next_write_does() -> Result<()> {
             ("begin immediate transaction;", "transaction()"),
             ("SAVEPOINT a", "transaction()"),
             ("PRAGMA recursive_triggers = ON", "one request"),
-            ("PRAGMA defer_foreign_keys = ON", "one request"),
             ("PRAGMA legacy_alter_table = ON", "one request"),
             ("PRAGMA ignore_check_constraints = ON", "one request"),
             ("PRAGMA case_sensitive_like = ON", "one request"),
