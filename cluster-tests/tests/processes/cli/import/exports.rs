@@ -19,7 +19,7 @@ const NAMES: [&str; 11] =
 /// Texts that a reader could take for something else, between bars.
 const TEXTS: &str = "| |\\N|NULL|x'00'|00ff|007|1,5|1.200|1e5|Inf|=1|'=1|-|name|ab|\u{feff}|\
                      {\"base64\":\"\"}|CAST(x'' AS TEXT)|2026-01-31T10:00:00Z|NA|true|$5|9%|(3)|\
-                     31/01/2026|Jan 31, 2026|9:05|2026-01-31 9:05|46053|Total|Source: x, y|--|'a'|(2 rows)";
+                     31/01/2026|Jan 31, 2026|9:05|2026-01-31 9:05|46053|Total|Source: x, y|--|'a'|(2 rows)|$ -|#REF!|-3.5";
 
 fn value() -> impl Strategy<Value = Value> {
     let bytes = || prop::collection::vec(any::<u8>(), 0..6);
@@ -119,6 +119,8 @@ async fn a_row_like_a_footer_comes_back() -> Result<()> {
         "'a',1 'Total',1 'b',2",
         "'a',1 'b',2 'c',4 'd',7",
         "'a',1 'b',2 NULL,3",
+        "'2026-01-31',1 'Saldo',5 'Rest',6",
+        "'Total',3 'a',1 'b',2",
         "'a',1 'Source: us',NULL",
     ] {
         let values = rows.replace(" '", "),('").replace(" NULL", "),(NULL");

@@ -19,12 +19,15 @@ async fn the_second_file_is_read_like_the_first() -> Result<()> {
         ("k;n\nx;1,5\n", "k;n\ny;1.200\n", "'x',1.5 'y',1200.0"),
         ("k;n\n\"x\";\"1,5\"\n", "k;n\n\"y\";\"NA\"\n", "'x',1.5 'y',NULL"),
         ("day\n31/01/2026\n", "day\n\"01/02/2026\"\n", "'2026-01-31' '2026-02-01'"),
+        ("k;n\nx;1,5\n", "k,n\ny,1.250\n", "'x',1.5 'y',1.25"),
+        ("k,n\nx,NA\nNA,2\n", "k,n\ny,1\nNA,3\n", "'x',NULL NULL,2 'y',1 NULL,3"),
+        (r#"{"data":[{"n":1}]}"#, r#"{"data":[],"total":0}"#, "1"),
         ("k,n\nx,$9.50\n", "k,n\ny,$12\n", "'x',9.5 'y',12.0"),
         ("k,n\nx,12a\n", "k,n\ny,7\n", "'x','12a' 'y','7'"),
     ] {
         desk.reset(NEW).await?;
         assert!(desk.load("import", first.as_bytes())?.status.success(), "{first}");
-        desk.add("import --strict", second, Ok((rows, ""))).await?;
+        desk.add("import", second, Ok((rows, ""))).await?;
     }
     Ok(())
 }
@@ -40,6 +43,15 @@ async fn another_unit_is_refused() -> Result<()> {
         desk.add("import", "net\n3\n", Ok(("9.5 3.0", ""))).await?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_order_of_day_and_month_is_refused() -> Result<()> {
+    let desk = Desk::new("swapped").await?;
+    desk.check(NEW, "import", "day\n31/01/2026\n", Ok(("'2026-01-31'", ""))).await?;
+    desk.add("import", "day\n02/28/2026\n", Err("no date of the form %d/%m/%Y")).await?;
+    let rows = "'2026-01-31' '2026-02-28'";
+    desk.add("import --date-format day=%m/%d/%Y", "day\n02/28/2026\n", Ok((rows, ""))).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -15,6 +15,9 @@ async fn what_is_no_data_is_left_out() -> Result<()> {
         ("name,qty\ntea,1\nsalt,2\n\nAll figures are in tons\nMay\n", "skipped as notes (2"),
         ("name,qty\ntea,1\nsalt,2\n\"Source: office,\nin May\",\n", "skipped as notes"),
         ("name | qty\n-----|----\ntea  | 1\nsalt | 2\n(2 rows)\n", "lines were left out (line 2"),
+        ("name,qty\ntea,1\nsalt,2\nReport generated 03/02/2026,\n", "skipped as notes"),
+        ("name,qty\n----,-\ntea,1\nsalt,2\n", "lines were left out"),
+        (r#"{"columns":["name","qty"],"index":[0,1],"data":[["tea",1],["salt",2]]}"#, "rows in"),
         ("name,qty\ntea, 1\nsalt, 2\n", "blanks after separators removed"),
         (r#"{"page":1,"data":[{"name":"tea","qty":1},{"name":"salt","qty":2}]}"#, "(\"page\")"),
         (r#"{"data":[{"name":"tea","qty":1}]} {"data":[{"name":"salt","qty":2}]}"#, "rows in"),
@@ -37,6 +40,8 @@ async fn what_only_resembles_it_is_data() -> Result<()> {
         (NEW, "a,b\nx,1\ny,2\nz,3\n", "'x',1 'y',2 'z',3"),
         (NEW, "a,b\nTotal,5\nShell,6\nTotal,7\n", "'Total',5 'Shell',6 'Total',7"),
         (NEW, "a,b\nAlien,1\nStar Wars: A New Hope,\n", "'Alien',1 'Star Wars: A New Hope',NULL"),
+        (NEW, "1\tann\t\\N\n2\tbob\t3.5\n", "1,'ann',NULL 2,'bob',3.5"),
+        (NEW, "\"a\"\t\"b\"\n\"r\"\t1\t\"x\"\n", "'r',1,'x'"),
         (NEW, "a,b\nann,unknown\nbob,3\n", "'ann','unknown' 'bob','3'"),
         (NEW, "a,b\nann, Oslo \nbob, Rome\n", "'ann','Oslo ' 'bob','Rome'"),
         (NEW, "a, b\n ann, Oslo\nbob,Rome\n", "' ann',' Oslo' 'bob','Rome'"),
@@ -57,7 +62,7 @@ async fn a_row_that_may_be_data_or_not_is_refused() -> Result<()> {
     let totals = [("--skip-last 1", "'a',1"), ("--accept totals", "'a',1 'Total',5")];
     let sizes = [("--header", "'shirt',7,4"), ("--no-header", "'size',36,38 'shirt',7,4")];
     for (schema, text, cause, ways) in [
-        (T, "name,qty\na,1\nTotal,5\n", "may have totals (line 3", &totals[..]),
+        (T, "name,qty\na,1\nTotal,5\n", "totals or a balance (line 3", &totals[..]),
         (
             T,
             "name,qty\na,1\nb,2\nc,4\nAll,7\n",
@@ -65,6 +70,20 @@ async fn a_row_that_may_be_data_or_not_is_refused() -> Result<()> {
             &[("--skip-last 1", "'a',1 'b',2 'c',4")],
         ),
         (NEW, "name,qty\na,1\nb,2\n,3\n", "totals", &[("--skip-last 1", "'a',1 'b',2")]),
+        (NEW, "id,dish\n1,Tea\n2,Rice\n3,Dim Sum\n", "totals", &[]),
+        (T, "name,qty\nTotal,3\na,1\nb,2\n", "totals", &[("--skip-first 1", "'a',1 'b',2")]),
+        (
+            NEW,
+            "day;n\n15.01.2026;5\nAlt;4\nNeu;9\nSource: bank;\n",
+            "balance",
+            &[("--skip-last 3", "'2026-01-15',5")],
+        ),
+        (
+            NEW,
+            "day,a,n\n2026-01-15,x,5\n\n,Closing,9\n",
+            "balance",
+            &[("--skip-last 1", "'2026-01-15','x',5")],
+        ),
         (T, "name,qty\na,1\nSubtotal,1\nb,2\n", "the totals of the rows above", &[]),
         (NEW, "mass,length\nkg,m\n1,2\n", "may have units", &[("--skip-first 1", "1,2")]),
         (T, "name,qty\n,kg\na,1\n", "may have units", &[("--skip-first 1", "'a',1")]),
@@ -140,6 +159,8 @@ async fn json_of_an_unclear_shape_is_refused() -> Result<()> {
         (r#"{"id":7,"items":[{"a":1}]}"#, &order[..]),
         (r#"{"name":["tea","salt"],"qty":[1,2]}"#, &[("--transpose", CLEAN)]),
         (r#"{"qty":{"tea":1,"salt":2}}"#, &[("--transpose", CLEAN)]),
+        (r#"{"customer":"ann","items":[{"a":1}]}"#, &[("--rows-in items", "1")]),
+        (r#"{"0":{"a":1},"1":{"a":2}}"#, &[]),
         (r#"{"answer":{"docs":[{"a":1}]}}"#, &[]),
     ] {
         desk.doubt(NEW, "import", text, "the only object", ways).await?;

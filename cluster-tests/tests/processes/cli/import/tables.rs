@@ -190,7 +190,6 @@ async fn both_commands_fill_a_table_by_the_same_rules() -> Result<()> {
         (T, " --no-quotes", "\"tea,1\n", Ok(("'\"tea',1", ""))),
         (T, "", "name;qty\n\n\"a\nb\";1\nsalt\n", Err("line 5 has 1 column (separator ';')")),
         (T, "", "name,qty\ntea,1,2\nsalt,2,3\n", Err("line 2 has 3 columns")),
-        (T, "", "tea,1\nTotal,1\n", Ok(("'tea',1", "the row of totals was skipped"))),
         (KEYED, "", "name,qty\ntea,1\nsalt,2\n", Ok(("1,'tea',1 2,'salt',2", ""))),
         (T, "", "tea,\nsalt,\nname,qty\nrice,3\n", Err("may be a title")),
         (T, "", "name,qty %\ntea,1\n", Err("line 1 has \"qty %\"")),
@@ -287,6 +286,7 @@ async fn the_dot_command_keeps_the_rules_of_sqlite3() -> Result<()> {
     desk.check(any, ".import", "1,\\N\nx\",\n", Ok(("'1','\\N' 'x\"',''", ""))).await?;
     desk.check(blob, ".import", "b\n00ff\n", Ok(("'00ff'", ""))).await?;
     desk.check(NEW, ".import", "tea,1\nsalt,2\n", Ok(("'salt','2'", "(tea TEXT, 1 TEXT)"))).await?;
+    desk.check(T, ".import", "tea,1\nTotal,1\n", Ok(("'tea',1 'Total',1", ""))).await?;
     desk.check(T, ".separator :\n.import", "tea:1\nsalt:2\n", Ok((CLEAN, ""))).await?;
     desk.check(T, ".import --skip 1", "\n\"a\nb\",c\ntea,1\nsalt,2\n", Ok((CLEAN, ""))).await?;
     let again = format!(".import --skip 1 {} main.t", desk.cluster.scratch("dot"));

@@ -16,6 +16,8 @@ use super::survey::{Candidate, Survey};
 use super::values::dates::{self, SPREADSHEET, TIME};
 use super::values::numbers::Decimal;
 
+const NA: &str = "NA";
+
 /// The choice for one column.
 struct Choice<'a> {
     survey: &'a Survey,
@@ -47,13 +49,17 @@ pub(super) fn choose(
         {
             proven.push(only.name());
         }
-        is_from_r |= !fitting.is_empty() && survey.gap == Some(("NA".to_owned(), Notation::Bare));
+        let has_na = survey.gap == Some((NA.to_owned(), Notation::Bare));
+        is_from_r |= has_na && (!fitting.is_empty() || options.quotes_all);
     }
 
     let mut readers = Vec::new();
     for survey in surveys {
+        let mut reader = survey.reader.clone();
         // R writes NA for a missing text too. Among codes it may be Namibia, or North America.
-        let reader = Reader { na_is_null: is_from_r && survey.has_prose, ..survey.reader.clone() };
+        if is_from_r && survey.has_prose && fitting(survey).is_empty() {
+            reader.column.spelling.null = Some(NA.to_owned());
+        }
         let mut choice =
             Choice { survey, separator, options, reader, changes: Vec::new(), findings };
         choice.make(&proven);
@@ -90,13 +96,9 @@ impl<'a> Choice<'a> {
             fitting.extend(self.refuse_misfit());
         }
 
-        let Column { spelling, .. } = &self.survey.reader.column;
-        let marks = [
-            self.options.decimal,
-            spelling.decimal,
-            fitting.first().and_then(|it| self.usual_mark(it)),
-        ];
-        let known: Vec<&str> = marks.into_iter().flatten().map(Decimal::name).take(1).collect();
+        let usual = fitting.first().and_then(|it| self.usual_mark(it));
+        let mark = self.options.decimal.or(usual).or(self.reader.column.spelling.decimal);
+        let known = Vec::from_iter(mark.map(Decimal::name));
         for names in [&known, proven] {
             let is_named = |it: &&Candidate| names.iter().any(|name| name.starts_with(it.name()));
             if fitting.iter().any(is_named) {

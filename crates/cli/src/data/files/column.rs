@@ -42,6 +42,9 @@ pub struct Spelling {
     pub decimal: Option<Decimal>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub date_format: Option<String>,
+    /// A word that means NULL among the column's texts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub null: Option<String>,
 }
 
 #[derive(Clone, Debug)]

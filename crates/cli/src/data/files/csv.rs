@@ -106,7 +106,9 @@ fn is_quoted_by_habit(file: &CsvFile, at: usize, survey: &Survey) -> bool {
     if reader.allowed == Allowed::Numbers {
         return numbers::by_any_mark(text).is_some() && text.contains(char::is_numeric);
     }
-    let may_be_marked = file.first_data.texts().take(2).any(|it| footer::is_totals_label(it, true))
-        || file.first_data.used_width() == 1;
+    let row = &file.first_data;
+    let compared = footer::Sums::default().add(row.texts());
+    let may_be_marked = row.used_width() == 1
+        || footer::may_have_totals([row.field(0).0, row.field(1).0], "", &compared);
     !may_be_marked && !writer::is_unusual(text, reader, &file.options)
 }

@@ -9,6 +9,9 @@
 
 use quire_client::Value;
 
+use crate::output::table::needs_guard;
+
+use super::plan::Options;
 use super::values::numbers::{self, Decimal, Number};
 
 pub(super) const NULL: &str = "\\N";
@@ -35,6 +38,16 @@ pub(super) struct Field<'a> {
 }
 
 impl<'a> Field<'a> {
+    /// Returns the text without the `'` that an export puts before a formula in CSV.
+    #[inline]
+    pub(super) fn unguarded(self, options: &Options) -> &'a str {
+        let is_guarded = |rest: &&str| {
+            let has_guards = !options.exact && (options.guarded || !options.as_sqlite3);
+            has_guards && self.notation != Notation::JsonString && needs_guard(rest.as_bytes())
+        };
+        self.text.strip_prefix('\'').filter(is_guarded).unwrap_or(self.text)
+    }
+
     /// A number of JSON has a point, whatever mark the strings beside it have.
     #[inline]
     pub(super) fn number(self, decimal: Decimal) -> Option<Number<'a>> {

@@ -2,8 +2,6 @@
 
 use quire_client::Value;
 
-use crate::output::table::needs_guard;
-
 use super::column::{Column, Kind, Sample};
 use super::field::{self, Field, Notation};
 use super::plan::Options;
@@ -85,8 +83,6 @@ pub(super) struct Reader {
     pub booleans: Vec<Booleans>,
     /// True when the column has a word of `--null` without quotes. With quotes it is then a text.
     pub has_bare_null: bool,
-    /// True when a bare `NA` is NULL among texts too.
-    pub na_is_null: bool,
 }
 
 impl Reader {
@@ -97,14 +93,13 @@ impl Reader {
             is_given: options.type_of(&column.name).is_some(),
             booleans: booleans::given_for(&column, &options.booleans),
             has_bare_null: false,
-            na_is_null: false,
             column,
         }
     }
 
     #[inline]
     pub(super) fn classify<'a>(&self, field: Field<'a>, options: &Options) -> Class<'a> {
-        let word = field.text.trim();
+        let word = field.unguarded(options).trim();
         let is_bare = field.notation == Notation::Bare;
         if options.means_null(word, &self.column.name) && (is_bare || !self.has_bare_null) {
             return Class::Fixed(Value::Null);
@@ -171,10 +166,7 @@ impl Reader {
             Class::Gap(word) => self.is_null(word, field.notation, options).then_some(Value::Null),
             Class::Word(word) => self.read_word(Field { text: word, ..field }, options),
         };
-        value.unwrap_or_else(|| match field.notation {
-            Notation::JsonString | Notation::JsonValue => field.text.into(),
-            _ => unguarded(field.text, options).into(),
-        })
+        value.unwrap_or_else(|| field.unguarded(options).into())
     }
 
     fn needs_text(&self) -> bool {
@@ -191,8 +183,10 @@ impl Reader {
             (Reading::Bytes, _) => return Some(Value::Blob(Vec::new().into())),
             (Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_), _) => true,
             // With escapes, only `\N` means NULL among texts.
-            (_, Notation::Bare | Notation::AlwaysQuoted) => {
-                field.text.is_empty() && !options.escapes
+            (_, Notation::Bare) => field.text.is_empty() && !options.escapes,
+            // Without a word for NULL, such a file has only `""` for it.
+            (_, Notation::AlwaysQuoted) => {
+                field.text.is_empty() && self.column.spelling.null.is_none()
             }
             _ => false,
         };
@@ -206,7 +200,11 @@ impl Reader {
             _ if self.is_given || options.as_sqlite3 || options.escapes => false,
             _ if notation != Notation::Bare => false,
             // If each text has quotes, a bare word is none.
-            _ => options.quotes_all || is_null_marker(gap) || gap == "NA" && self.na_is_null,
+            _ => {
+                options.quotes_all
+                    || is_null_marker(gap)
+                    || self.column.spelling.null.as_deref() == Some(gap)
+            }
         }
     }
 
@@ -290,13 +288,4 @@ impl Reader {
             Allowed::Numbers | Allowed::Bytes => false,
         }
     }
-}
-
-/// Removes the `'` that an export puts before a formula.
-#[inline]
-pub(super) fn unguarded<'a>(text: &'a str, options: &Options) -> &'a str {
-    let is_guarded = |rest: &&str| {
-        !options.exact && (options.guarded || !options.as_sqlite3) && needs_guard(rest.as_bytes())
-    };
-    text.strip_prefix('\'').filter(is_guarded).unwrap_or(text)
 }

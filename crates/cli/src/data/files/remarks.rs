@@ -71,11 +71,7 @@ pub const LIKE_HEADER: Remark = refusal(
     "a row repeats the header",
     "use --all-rows if it is data, or --no-header if the first line is data too",
 );
-pub const TOTALS: Remark = refusal(
-    "totals",
-    "the last row may have totals",
-    "use --skip-last 1 to leave it out, or --accept totals if it is data",
-);
+pub const TOTALS: Remark = refusal("totals", "a row may have totals or a balance", "");
 pub const SUBTOTALS: Remark = refusal(
     "subtotals",
     "a row has the totals of the rows above it",
@@ -294,13 +290,17 @@ pub(crate) fn merged(findings: Vec<Finding>) -> Vec<Finding> {
 
 /// The number and the first example of each kind of remark about rows or statements.
 #[derive(Debug, Default)]
-pub struct Remarks(Vec<(Remark, u64, Example)>);
+pub struct Remarks {
+    counted: Vec<(Remark, u64, Example)>,
+    /// The first refusal of a row that may have totals. Its advice depends on its place.
+    pub totals: Option<Finding>,
+}
 
 impl Remarks {
     pub(crate) fn add(&mut self, remark: Remark, line: u64, text: &str) {
-        match self.0.iter_mut().find(|(known, ..)| *known == remark) {
+        match self.counted.iter_mut().find(|(known, ..)| *known == remark) {
             Some((_, count, _)) => *count += 1,
-            None => self.0.push((remark, 1, Example::new(line, text))),
+            None => self.counted.push((remark, 1, Example::new(line, text))),
         }
     }
 
@@ -309,7 +309,7 @@ impl Remarks {
             1 => Finding::at(*remark, first),
             _ => Finding::new(*remark, &format!("{count}, first in {}", first.place())),
         };
-        self.0.iter().map(finding).collect()
+        self.totals.iter().cloned().chain(self.counted.iter().map(finding)).collect()
     }
 }
 

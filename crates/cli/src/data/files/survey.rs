@@ -146,7 +146,16 @@ impl Survey {
         let fits = |form: &Form| form.read(first, options).is_some();
         let is_named =
             options.names_dates(&self.reader.column.name) && !self.given_forms.is_empty();
-        self.is_demanded = is_named || self.given_forms.iter().any(fits);
+        // If earlier files had `31/01/2026`, then `02/28/2026` is a sign of trouble.
+        let recorded = self.reader.column.spelling.date_format.as_ref();
+        let is_swapped = recorded.is_some_and(|form| {
+            dates::detect(first, options).any(|other| {
+                other.text.get(2..3) == form.get(2..3) && other.text.len() == form.len()
+            })
+        });
+        self.is_demanded = is_named
+            || is_swapped && !self.given_forms.is_empty()
+            || self.given_forms.iter().any(fits);
         if self.is_demanded {
             self.candidates = vec![Candidate::new(Reading::Dates(self.given_forms.clone()))];
         }

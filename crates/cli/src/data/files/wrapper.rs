@@ -2,8 +2,6 @@
 
 use std::io::{BufRead, Read as _};
 
-use quire_base::sql::lexer::is_any;
-
 use crate::process::shell_word;
 
 use super::column::Finder;
@@ -12,12 +10,13 @@ use super::dialects::json_without_nan;
 use super::objects::{Entries, Entry};
 use super::plan::Options;
 use super::remarks::{self, Finding, excerpt};
+use super::values::is_listed;
 
-/// Keys that have the rows even if more objects follow, as the pages of an answer do.
-const PAGE_KEYS: [&str; 4] = ["data", "rows", "records", "results"];
+/// The usual keys of the rows. They count even if more objects follow, as the pages of an answer do.
+const PAGE_KEYS: &str = "data rows records results values";
 
-/// Keys that show an object to be a thing of its own, such as an order with its items.
-const OWN_KEYS: [&str; 2] = ["id", "name"];
+/// Keys whose strings describe an answer. Any other shows a thing of its own, such as an order.
+const ANSWER_KEYS: &str = "status message next previous kind type object version url href etag";
 
 /// Returns the options with the key of the rows, and a refusal if the shape is unclear. The first
 /// pass reports any error of the file.
@@ -42,12 +41,22 @@ pub(super) fn look_inside(
         return (options, Vec::new());
     }
 
-    let is_own = first.iter().any(|(key, _)| is_any(key, &OWN_KEYS) || key.ends_with("_id"));
-    let lists: Vec<&String> =
-        first.iter().filter(|it| is_list_of_objects(it)).map(|it| &it.0).collect();
+    if let Some((key, columns)) = named_lists(&first).filter(|_| is_alone) {
+        return (Options { rows_in: Some(key), columns, ..options }, Vec::new());
+    }
+
+    let is_page = |key: &str| is_listed(key, PAGE_KEYS);
+    let has_id =
+        first.iter().any(|(key, _)| key.eq_ignore_ascii_case("id") || key.ends_with("_id"));
+    let is_own_text =
+        |(key, value): &Entry| value.get().starts_with('"') && !is_listed(key, ANSWER_KEYS);
+    let is_own = has_id || first.iter().any(is_own_text);
+    let has_rows =
+        |entry: &&Entry| is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]";
+    let lists: Vec<&String> = first.iter().filter(has_rows).map(|it| &it.0).collect();
     let mut findings = Vec::new();
     match lists[..] {
-        [key] if !is_own && (is_alone || is_any(key, &PAGE_KEYS)) => {
+        [key] if is_page(key) && !has_id && is_alone || !is_own && (is_alone || is_page(key)) => {
             options.rows_in = Some(key.clone())
         }
         _ if !is_alone => {}
@@ -58,7 +67,10 @@ pub(super) fn look_inside(
                     serde_json::from_str(value.get()).map_or(Vec::new(), |Entries(inner)| inner);
                 inner.iter().any(is_list_of_objects)
             };
-            if let Some((key, _)) = first.iter().find(has_rows_inside).filter(|_| !is_own) {
+            // pandas can write each row under its number.
+            let is_numbered = |(key, value): &&Entry| key == "0" && value.get().starts_with('{');
+            let inside = first.iter().find(|it| has_rows_inside(it) || is_numbered(it));
+            if let Some((key, _)) = inside.filter(|_| !is_own) {
                 findings.push(Finding::new(remarks::NESTED, &excerpt(key)));
             } else if first.iter().all(|(_, value)| value.get().starts_with(['[', '{'])) {
                 findings.push(Finding::new(remarks::LISTS, &excerpt(&first[0].0)));
@@ -66,6 +78,14 @@ pub(super) fn look_inside(
         }
     }
     (options, findings)
+}
+
+/// Returns the key of the rows and their names, for `{"columns":["a"],"data":[[1]]}`.
+fn named_lists(object: &[Entry]) -> Option<(String, Vec<String>)> {
+    let (_, names) = object.iter().find(|(key, _)| key == "columns")?;
+    let (key, _) =
+        object.iter().find(|it| is_listed(&it.0, PAGE_KEYS) && !is_list_of_objects(it))?;
+    Some((key.clone(), serde_json::from_str(names.get()).ok()?))
 }
 
 fn is_list_of_objects((_, value): &Entry) -> bool {

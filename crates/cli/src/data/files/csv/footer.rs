@@ -6,14 +6,12 @@
 
 use anyhow::Result;
 
-use quire_base::sql::lexer::is_any;
-
 use super::records::Record;
 use super::table::{CsvFile, NOTES_MAX, Visit};
 use crate::data::files::field::{NULL, Notation};
-use crate::data::files::remarks::{self, Remarks};
-use crate::data::files::values::is_data;
+use crate::data::files::remarks::{self, Example, Finding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
+use crate::data::files::values::{dates, is_data, is_gap, is_listed};
 
 /// A longer file is no report of a spreadsheet, so its columns are not added up.
 const ROWS_MAX: u64 = 100_000;
@@ -21,33 +19,37 @@ const ROWS_MAX: u64 = 100_000;
 /// With fewer numbers above it, a row is too often their sum by chance, as in the ids 1, 2, 3.
 const TERMS_MIN: u64 = 3;
 
-const LABELS: [&str; 15] = [
-    "total",
-    "totals",
-    "subtotal",
-    "sum",
-    "summe",
-    "gesamt",
-    "insgesamt",
-    "totale",
-    "totaal",
-    "totalt",
-    "suma",
-    "razem",
-    "итого",
-    "合计",
-    "合計",
-];
+/// Most rows at the end that are taken for balances.
+const BALANCES_MAX: u64 = 5;
 
-const NOTE_LABELS: [&str; 7] =
-    ["source", "sources", "note", "notes", "quelle", "generated", "exported"];
+const LABELS: &str = "total totals subtotal sum summe gesamt insgesamt totale totaal totalt suma \
+                      razem итого 合计 合計";
+const NOTE_LABELS: &str = "source sources note notes quelle";
+const NOTE_WORDS: &str = "generated exported printed";
 
-/// True for a label such as `Total`, `TOTAL (6)` or `Account Total`. `Total Recall` is one
-/// only if a sum agrees.
-pub(super) fn is_totals_label(text: &str, has_sum: bool) -> bool {
-    let label = text.split(['(', ':']).next().unwrap_or(text).trim_ascii();
-    let last_word = label.rsplit(' ').next().unwrap_or(label);
-    is_any(last_word, &LABELS) || has_sum && label.split(' ').any(|word| is_any(word, &LABELS))
+/// Returns the words of a text such as `Account Total:` or `TOTAL (6)`.
+fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
+    label.split(['(', ':']).next().unwrap_or(label).split_ascii_whitespace()
+}
+
+/// True when a row says by its first fields or by its sums that it may have totals. `above` is the
+/// first field of the row before.
+pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
+    // `Total Recall` needs more than its name.
+    let is_label = |text: &&str| {
+        let last = words(text).next_back().is_some_and(|word| is_listed(word, LABELS));
+        last || row.has_long_sums() && words(text).any(|word| is_listed(word, LABELS))
+    };
+    // A bank writes its closing balance in place of a date.
+    let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
+    row.numbers > 0 && (fields.iter().any(is_label) || replaces_date || row.has_only_sums())
+}
+
+fn is_word(text: &str) -> bool {
+    !text.trim().is_empty()
+        && !text.contains(char::is_numeric)
+        && !is_gap(text.trim())
+        && text != NULL
 }
 
 /// True for the last line of a shell's output, such as `(2 rows)`, and for the end of a COPY.
@@ -66,7 +68,9 @@ pub(super) fn is_prose(text: &str) -> bool {
 
 /// True when a text that is alone in its row begins the notes. `above` is the field above it.
 pub(super) fn begins_notes(text: &str, above: &str, width: usize) -> bool {
-    let has_label = text.split_once(':').is_some_and(|(label, _)| is_any(label, &NOTE_LABELS));
+    let has_label = text.split_once(':').is_some_and(|(label, _)| is_listed(label, NOTE_LABELS))
+        || text.contains(char::is_numeric)
+            && words(text).take(2).any(|it| is_listed(it, NOTE_WORDS));
     let is_sentence = is_prose(text) || text.split_whitespace().count() > 2;
     let is_note = has_label
         || text.starts_with(['©', '#'])
@@ -92,7 +96,7 @@ struct Sum {
 #[derive(Default)]
 pub(super) struct Comparison {
     numbers: usize,
-    pub sums: usize,
+    sums: usize,
     /// Number of terms in the longest of those sums.
     terms: u64,
     words: usize,
@@ -143,8 +147,17 @@ impl Sums {
 }
 
 impl Comparison {
+    /// A row of totals may also have averages.
+    fn has_sums(&self) -> bool {
+        self.sums > 0 && 2 * self.sums >= self.numbers
+    }
+
+    fn has_long_sums(&self) -> bool {
+        self.has_sums() && self.terms > 1
+    }
+
     /// True when the numbers alone suggest totals. A short table needs a second sign for that.
-    pub(super) fn has_sums(&self) -> bool {
+    fn has_only_sums(&self) -> bool {
         let is_long =
             self.terms >= TERMS_MIN || self.terms > 1 && (self.sums > 1 || self.lacks_label);
         let has_room_for_label = self.words == 1 || self.words == 0 && self.lacks_label;
@@ -153,8 +166,8 @@ impl Comparison {
 }
 
 /// Holds back the rows that may be a footer, until a row of data or the end of the table follows.
-pub(super) struct Footer<'a> {
-    file: &'a CsvFile,
+#[derive(Default)]
+pub(super) struct Footer {
     sums: Sums,
     /// The first field of the latest row of data. `None` before the first.
     above: Option<String>,
@@ -164,28 +177,25 @@ pub(super) struct Footer<'a> {
     /// True after a row of data with a label of totals. `Total` is then one of a column's values.
     has_label: bool,
     first_width: Option<usize>,
+    last_line: u64,
+    /// The first row if it has such a label, and a last row that also has the sums.
+    leading: Option<Record>,
     totals: Option<Record>,
     notes: Vec<Record>,
-    /// The latest row of data, if only one sign says that it has totals.
-    doubtful: Option<(u64, String)>,
+    /// The first of the latest rows, if only one sign says that they are no data.
+    doubtful: Option<Example>,
 }
 
-impl<'a> Footer<'a> {
-    pub(super) fn new(file: &'a CsvFile) -> Footer<'a> {
-        Footer {
-            file,
-            sums: Sums::default(),
-            above: None,
-            has_gap: false,
-            is_sparse: false,
-            has_label: false,
-            first_width: None,
-            totals: None,
-            notes: Vec::new(),
-            doubtful: None,
-        }
-    }
+/// True when a row is data, whatever it looks like. sqlite3's `.import` stores all rows.
+fn is_marked(file: &CsvFile, record: &Record) -> bool {
+    let is_mark = |at: usize| {
+        let field = record.field(at);
+        field == (NULL, false) || file.notation(field) == Notation::MarkedText
+    };
+    file.options.all_rows || file.options.as_sqlite3 || is_mark(0) || is_mark(1)
+}
 
+impl Footer {
     pub(super) fn has_rows(&self) -> bool {
         self.above.is_some()
     }
@@ -194,84 +204,85 @@ impl<'a> Footer<'a> {
         self.has_gap = self.above.is_some();
     }
 
-    fn is_marked(&self, record: &Record) -> bool {
-        let is_mark = |at: usize| {
-            let field = record.field(at);
-            field == (NULL, false) || self.file.notation(field) == Notation::MarkedText
-        };
-        self.file.options.all_rows || is_mark(0) || is_mark(1)
-    }
-
     #[inline]
-    pub(super) fn takes_for_note(&self, record: &Record) -> bool {
-        if record.used_width() != 1 || self.notes.len() == NOTES_MAX || self.is_marked(record) {
+    pub(super) fn takes_for_note(&self, file: &CsvFile, record: &Record) -> bool {
+        if record.used_width() != 1 || self.notes.len() == NOTES_MAX || is_marked(file, record) {
             return false;
         }
         let text = record.field(0).0;
         let Some(above) = &self.above else { return is_end_text(text) };
-        let is_apart =
-            self.has_gap && !self.is_sparse && !is_data(text.trim()) || self.totals.is_some();
-        let width = self.file.width;
-        !self.notes.is_empty() && width > 1
-            || is_apart && width > 1
-            || begins_notes(text, above, width)
+        let is_apart = self.has_gap && !self.is_sparse && !is_data(text.trim());
+        let is_below = is_apart || self.totals.is_some() || !self.notes.is_empty();
+        is_below && file.width > 1 || begins_notes(text, above, file.width)
     }
 
     /// Takes the next row that is not empty.
     #[inline]
     pub(super) fn add(
         &mut self,
+        file: &CsvFile,
         record: &Record,
         remarks: &mut Remarks,
         visit: Visit<'_>,
     ) -> Result<()> {
-        if self.takes_for_note(record) {
+        self.last_line = record.line;
+        if self.takes_for_note(file, record) {
             self.notes.push(record.clone());
             return Ok(());
         }
-        self.release(remarks, visit)?;
+        self.release(file, remarks, visit)?;
 
         let row = self.sums.add(record.texts());
-        let has_label =
-            row.numbers > 0 && record.texts().take(2).any(|it| is_totals_label(it, row.sums > 0));
-        let is_open = (has_label || row.has_sums())
-            && self.above.is_some()
-            && !self.has_label
-            && !self.is_marked(record)
-            && !self.file.options.accepts(remarks::TOTALS);
-        if is_open && has_label && row.sums > 0 {
+        let first = record.field(0).0;
+        let above = self.above.as_deref().unwrap_or_default();
+        let is_apart =
+            self.has_gap && !self.is_sparse && !first.contains(char::is_numeric) && is_data(above);
+        let is_open = (is_apart || may_have_totals([first, record.field(1).0], above, &row))
+            && !is_marked(file, record)
+            && !file.options.accepts(remarks::TOTALS);
+        // A number before the label is an id, which is easily the sum of the ids above it.
+        let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
+        let has_label = label.iter().any(|word| is_listed(word, LABELS));
+        let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
+        if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());
             self.doubtful = None;
             return Ok(());
         }
 
-        self.doubtful = is_open.then(|| (record.line, record.shown()));
+        if has_label && self.above.is_none() {
+            self.leading = Some(record.clone());
+            self.sums = Sums::default();
+        }
+        let is_near = |doubt: &mut Example| record.line < doubt.line + BALANCES_MAX;
+        let earlier = self.doubtful.take_if(is_near);
+        let is_doubtful = is_open && self.above.is_some() && !self.has_label;
+        self.doubtful =
+            is_doubtful.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
         self.has_label |= has_label;
         // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
-        if *self.first_width.get_or_insert(record.width()) != record.width()
-            && !self.file.options.pad
-        {
+        if *self.first_width.get_or_insert(record.width()) != record.width() && !file.options.pad {
             remarks.add(remarks::UNEVEN_ROWS, record.line, "");
         }
-        self.is_sparse |= self.has_gap || record.used_width() == 1;
-        self.has_gap = false;
-        let above = self.above.get_or_insert_default();
-        above.clear();
-        above.push_str(record.field(0).0);
+        if !is_doubtful {
+            self.is_sparse |= self.has_gap || record.used_width() == 1;
+            self.has_gap = false;
+            first.clone_into(self.above.get_or_insert_default());
+        }
         visit(record)
     }
 
     /// Passes on what was held back, because more data follows it.
     #[inline]
-    fn release(&mut self, remarks: &mut Remarks, visit: Visit<'_>) -> Result<()> {
+    fn release(&mut self, file: &CsvFile, remarks: &mut Remarks, visit: Visit<'_>) -> Result<()> {
         if let Some(totals) = self.totals.take() {
             remarks.add(remarks::SUBTOTALS, totals.line, &totals.shown());
             self.has_label = true;
             visit(&totals)?;
         }
         for note in self.notes.drain(..) {
-            if note.width() < self.file.width_min && !self.file.options.pad {
-                return Err(self.file.wrong_width(&note, None));
+            if note.width() < file.width_min && !file.options.pad {
+                return Err(file.wrong_width(&note, None));
             }
             self.is_sparse = true;
             self.sums.add(note.texts());
@@ -281,16 +292,30 @@ impl<'a> Footer<'a> {
     }
 
     /// Judges what was held back. Another table with the same header may follow.
-    pub(super) fn end_table(&mut self, remarks: &mut Remarks) {
+    pub(super) fn end_table(&mut self, file: &CsvFile, remarks: &mut Remarks) {
+        let refusal = |example: &Example, option: &str| {
+            let advice = format!("use {option} to leave it out, or --accept totals if it is data");
+            Finding { advice, ..Finding::at(remarks::TOTALS, example) }
+        };
+        if let Some(first) =
+            self.leading.as_ref().filter(|it| self.sums.add(it.texts()).has_long_sums())
+        {
+            let option = format!("--skip-first {}", file.options.skip_first + 1);
+            remarks
+                .totals
+                .get_or_insert(refusal(&Example::new(first.line, &first.shown()), &option));
+        }
+        if let Some(doubtful) = &self.doubtful {
+            let lines = file.options.skip_last + self.last_line - doubtful.line + 1;
+            remarks.totals.get_or_insert(refusal(doubtful, &format!("--skip-last {lines}")));
+        }
+
         if let Some(totals) = &self.totals {
             remarks.add(remarks::SKIPPED_TOTALS, totals.line, &totals.shown());
-        }
-        if let Some((line, shown)) = &self.doubtful {
-            remarks.add(remarks::TOTALS, *line, shown);
         }
         for note in &self.notes {
             remarks.add(remarks::FOOTNOTES, note.line, &note.shown());
         }
-        *self = Footer::new(self.file);
+        *self = Footer::default();
     }
 }

@@ -8,7 +8,7 @@ use anyhow::{Result, bail, ensure};
 
 use super::table::CsvFile;
 use crate::data::files::column::{self, COLUMNS_MAX, Column, Finder};
-use crate::data::files::reading::unguarded;
+use crate::data::files::field::{Field, Notation};
 use crate::data::files::remarks::excerpt;
 use crate::data::files::values::is_data;
 
@@ -33,7 +33,14 @@ impl<'a> Header<'a> {
         let mut given = options.columns.clone();
         let has_names = layout.has_header || !given.is_empty();
         if layout.has_header && given.is_empty() {
-            given = first.texts().map(|name| unguarded(name, options).to_owned()).collect();
+            let name =
+                |text| Field { text, notation: Notation::Bare }.unguarded(options).to_owned();
+            given = file
+                .has_row_names
+                .then(String::new)
+                .into_iter()
+                .chain(first.texts().map(name))
+                .collect();
         }
         given.resize(*width, String::new());
 

@@ -237,7 +237,7 @@ impl<'a> Sample<'a> {
 
     /// Counts the fields that name a column of the table.
     fn named(&self, row: &Record) -> usize {
-        row.texts().filter(|text| self.finder.find(text).is_some()).count()
+        row.texts().filter(|text| *text != NULL && self.finder.find(text).is_some()).count()
     }
 
     fn show(&self, at: usize) -> String {
@@ -247,7 +247,8 @@ impl<'a> Sample<'a> {
     /// True when a field has a word in row `at`, and numbers or dates in most rows below.
     fn heads_data(&self, at: usize, field: usize) -> bool {
         let name = self.rows.get(at).map_or("", |row| row.field(field).0.trim());
-        !name.is_empty() && !is_data(name) && self.has_data_below(at, field)
+        let is_missing = name.is_empty() || name == NULL || is_gap(name);
+        !is_missing && !is_data(name) && self.has_data_below(at, field)
     }
 
     fn has_data_below(&self, at: usize, field: usize) -> bool {

@@ -64,7 +64,9 @@ impl Record {
     /// True for the line below the header of a table in Markdown, or of a database's shell.
     pub(super) fn is_ruler(&self) -> bool {
         let has_quotes = self.ends.iter().any(|(_, is_quoted)| *is_quoted);
-        !has_quotes && self.filled().next().is_some() && self.filled().all(is_dashes)
+        !has_quotes
+            && self.filled().any(is_dashes)
+            && self.filled().all(|it| it == "-" || is_dashes(it))
     }
 
     /// True when a field without quotes around it contains one. A writer of CSV would enclose it.
@@ -246,6 +248,11 @@ impl<'a> Records<'a> {
             match after_closing_quote(inner, self.raw[0]) {
                 Some(rest) if rest.trim_ascii().is_empty() => {
                     text.truncate(text.len() - rest.len())
+                }
+                Some([b' ', b'"' | b'0'..=b'9', ..]) => {
+                    bail!(
+                        "line {line} has a blank after a quote: use --separator ' ' if that separates the fields, or else {INNER_QUOTE_CURE}"
+                    )
                 }
                 Some(_) => bail!(
                     "the quote in line {line} is stray, because text follows the quote that closes \

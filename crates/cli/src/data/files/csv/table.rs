@@ -33,6 +33,8 @@ pub(super) struct CsvFile {
     pub first_data: Record,
     /// True when quotes stand around values that no export would put in quotes.
     pub quotes_by_habit: bool,
+    /// True when the header has no field above the first column, as R writes it.
+    pub has_row_names: bool,
     /// False when the only column cannot hold NULL, so that an empty line is no row.
     takes_empty_lines: bool,
     /// Number of columns.
@@ -79,12 +81,18 @@ impl CsvFile {
             }
         }
 
+        let quotes_all = quotes_all(&first, &layout);
+        let has_row_names = quotes_all
+            && first_data.field(0).1
+            && first_data.used_width() == first.width() + 1
+            && !options.pad;
         let (width, width_min) = match options.columns.len() {
+            0 if has_row_names => (first.width() + 1, first.width() + 1),
             0 if layout.has_header => (first.width(), first.used_width().max(2).min(first.width())),
             0 => (first.width(), first.width()),
             given => (given, given),
         };
-        let options = Options { quotes_all: quotes_all(&first, &layout), ..options.clone() };
+        let options = Options { quotes_all, ..options.clone() };
         let takes_empty_lines =
             !matches!(table, [column] if column.is_not_null && column.kind != Kind::Text);
         let mut file = CsvFile {
@@ -93,6 +101,7 @@ impl CsvFile {
             first,
             first_data,
             quotes_by_habit: false,
+            has_row_names,
             takes_empty_lines,
             width,
             width_min,
@@ -218,7 +227,7 @@ impl CsvFile {
         let may_repeat = layout.has_header && !options.all_rows;
         let header_words = if may_repeat { header::count_words(first.texts()) } else { 0 };
         let mut record = Record::default();
-        let mut footer = Footer::new(self);
+        let mut footer = Footer::default();
         // With one column, an empty line is NULL if a row follows.
         let mut gap = None;
         while records.line() < self.end_line && records.read(&mut record)? {
@@ -239,7 +248,7 @@ impl CsvFile {
                     if !options.escapes {
                         remarks.add(remarks::NULL_ROW, line, "");
                     }
-                    footer.add(&Record::empty(line), &mut remarks, visit)?;
+                    footer.add(self, &Record::empty(line), &mut remarks, visit)?;
                 }
             }
 
@@ -250,7 +259,7 @@ impl CsvFile {
             if header_words > 0 && self.has_names_of_header(&record) {
                 if header_words > 1 {
                     self.check_order_of_header(&record)?;
-                    footer.end_table(&mut remarks);
+                    footer.end_table(self, &mut remarks);
                     remarks.add(remarks::REPEATED_HEADER, line, "");
                     continue;
                 }
@@ -258,7 +267,7 @@ impl CsvFile {
             }
 
             let is_short =
-                width < self.width_min && !options.pad && !footer.takes_for_note(&record);
+                width < self.width_min && !options.pad && !footer.takes_for_note(self, &record);
             if is_short || width > self.width && record.used_width() > self.width {
                 // Notes stand below rows. Without any, the short lines are the data.
                 let notes =
@@ -266,9 +275,9 @@ impl CsvFile {
                 return Err(self.wrong_width(&record, notes));
             }
             self.remark_on(&record, &mut remarks);
-            footer.add(&record, &mut remarks, visit)?;
+            footer.add(self, &record, &mut remarks, visit)?;
         }
-        footer.end_table(&mut remarks);
+        footer.end_table(self, &mut remarks);
 
         self.check_not_split(&record)?;
         // After a stray quote, the other lines that the user leaves out cannot be shown.
@@ -287,7 +296,7 @@ impl CsvFile {
             remarks.add(remarks::ZEROS, record.line, "");
         }
 
-        let is_widened = *width > first.width() && options.columns.is_empty();
+        let is_widened = options.pad && *width > first.width() && options.columns.is_empty();
         if is_widened && layout.has_header && record.used_width() > first.width() {
             remarks.add(remarks::LONG_ROWS, record.line, "");
         }

@@ -131,8 +131,8 @@ impl Writer {
         let first = &self.fields[0].0;
         let is_like_note = is_alone && footer::begins_notes(first, &self.above, self.fields.len());
         let compared = self.sums.add(texts());
-        let has_label = texts().take(2).any(|it| footer::is_totals_label(it, compared.sums > 0));
-        let is_like_totals = has_label || compared.has_sums();
+        let second = texts().nth(1).unwrap_or_default();
+        let is_like_totals = footer::may_have_totals([first, second], &self.above, &compared);
 
         if row.iter().all(|value| *value == Value::Null) {
             self.fields[0].0.push_str(NULL);

@@ -51,12 +51,14 @@ pub(crate) struct Form {
 }
 
 /// What a date of the file says.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Moment {
     date: Option<Date>,
     time: Option<Time>,
     offset: Option<Offset>,
     has_seconds: bool,
+    /// True when it is stored with a `T` before its time.
+    has_t: bool,
     /// The year, if the file has only its last two digits.
     pub short_year: Option<i16>,
 }
@@ -123,6 +125,10 @@ fn by_pattern(text: &str, pattern: &(String, Option<Offset>), options: &Options)
     if !rest.is_empty() && moment.time.is_none() {
         let gap = ["T", ", ", " at ", " "].into_iter().find(|gap| rest.starts_with(gap))?;
         moment = clock(rest[gap.len()..].trim_start(), options)?;
+        // The file's other times may stay as they are, and must sort with this one.
+        if options.date_format.is_empty() {
+            moment.has_t = gap == "T";
+        }
     } else if !rest.is_empty() {
         return None;
     }
@@ -190,8 +196,8 @@ impl Moment {
             date: Some(at.date()),
             time: Some(at.time()),
             offset,
-            has_seconds: true,
-            short_year: None,
+            has_t: offset.is_some(),
+            ..Moment::default()
         }
     }
 
@@ -205,13 +211,8 @@ impl Moment {
             return None;
         }
         let has_seconds = parsed.second().is_some();
-        Some(Moment {
-            date: None,
-            time: has_time.then_some(time),
-            offset,
-            has_seconds,
-            short_year: None,
-        })
+        let time = has_time.then_some(time);
+        Some(Moment { time, offset, has_seconds, has_t: offset.is_some(), ..Moment::default() })
     }
 }
 
@@ -222,7 +223,7 @@ impl fmt::Display for Moment {
         }
         let Some(time) = self.time else { return Ok(()) };
         if self.date.is_some() {
-            f.write_str(if self.offset.is_some() { "T" } else { " " })?;
+            f.write_str(if self.has_t { "T" } else { " " })?;
         }
 
         let pattern = match time.subsec_nanosecond() {

@@ -26,9 +26,15 @@ pub(super) fn is_null_marker(word: &str) -> bool {
 /// True for what people and programs write in place of a missing number or date.
 #[inline]
 pub(super) fn is_gap(word: &str) -> bool {
-    word.len() <= 6
+    let is_error_of_formula = word.starts_with('#') && word.ends_with('!');
+    word.len() <= 7
         && !word.ends_with(|c: char| c.is_ascii_digit())
-        && (is_null_marker(word) || is_any(word, &GAPS))
+        && (is_null_marker(word) || is_any(word, &GAPS) || is_error_of_formula)
+}
+
+/// True when `list` has the word between its blanks, in any letter case.
+pub(super) fn is_listed(word: &str, list: &str) -> bool {
+    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
 }
 
 /// True for a number or a date. Few columns have such a name.

@@ -116,7 +116,7 @@ fn has_leading_zeros(digits: &str) -> bool {
 fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
     let mark = if decimal == Decimal::Comma { ',' } else { '.' };
     let Some(first_digit) = text.bytes().position(|byte| byte.is_ascii_digit()) else {
-        return infinity(text);
+        return without_digits(text);
     };
     let end = text.bytes().rposition(|byte| byte.is_ascii_digit())? + 1;
     let before = &text[..first_digit];
@@ -158,11 +158,15 @@ fn parse_formatted(text: &str, decimal: Decimal) -> Option<Number<'_>> {
     Some(Number { amount, look, unit: frame.unit, fraction })
 }
 
-/// Reads what R, pandas and the shell write.
-fn infinity(text: &str) -> Option<Number<'_>> {
-    let is_infinity = matches!(text.strip_prefix('-').unwrap_or(text), "Inf" | "inf" | "Infinity");
-    let amount = Amount::Float(text.parse().ok().filter(|_| is_infinity)?);
-    Some(Number { amount, look: Look::Formatted, unit: "", fraction: "" })
+/// Reads the infinity of R, pandas and the shell, and the zero of an accountant: `$ -`.
+fn without_digits(text: &str) -> Option<Number<'_>> {
+    let formatted =
+        |amount, unit| Some(Number { amount, look: Look::Formatted, unit, fraction: "" });
+    if matches!(text.strip_prefix('-').unwrap_or(text), "Inf" | "inf" | "Infinity") {
+        return formatted(Amount::Float(text.parse().ok()?), "");
+    }
+    let frame = text.contains('-').then(|| Frame::parse(text, "")).flatten();
+    formatted(Amount::Integer(0), frame.filter(|it| !it.unit.is_empty())?.unit)
 }
 
 /// What stands around the digits of a number.
