@@ -17,7 +17,7 @@ use quire_disk::directory_of;
 
 use super::import::table::Table;
 use super::sql_dump::{self, Selection};
-use crate::data::files::column::{Column, Spelling};
+use crate::data::files::column::Column;
 use crate::data::files::input::Format;
 use crate::data::files::{csv, json};
 
@@ -149,9 +149,8 @@ async fn write(
         }
     };
     let mut rows = session.query_stream(&query, params![]).await?;
-    // What an import has noted about a column may be missing in the table that gets the file.
-    let with_type =
-        |it: &Column| Column { awaits_type: false, spelling: Spelling::default(), ..it.clone() };
+    // The table that gets the file may not await a type, although this one does.
+    let with_type = |it: &Column| Column { awaits_type: false, ..it.clone() };
     let columns = table.map(|table| table.columns.iter().map(with_type).collect());
     let columns: Vec<Column> = columns.unwrap_or_else(|| {
         let mut names = rows.columns().to_vec();

@@ -220,6 +220,11 @@ async fn an_index_with_other_rowids_than_its_content_is_rebuilt() -> Result<()> 
     fs::write(&path, DUMP)?;
     run(&cluster, &["import", "--strict", "stale_index", &path])?;
     assert_eq!(integer(&cluster, "stale_index", "SELECT rowid FROM words('apple')").await?, 1);
+
+    // An index that only lacks rows may do so on purpose.
+    fs::write(&path, DUMP.replace("(2, 'apple'), (3, 'pear')", "(1, 'apple')"))?;
+    run(&cluster, &["import", "--replace", "stale_index", &path])?;
+    assert_eq!(integer(&cluster, "stale_index", "SELECT count(*) FROM words('pear')").await?, 0);
     Ok(())
 }
 

@@ -143,3 +143,17 @@ async fn a_file_named_json_is_one_json_value() -> Result<()> {
     assert_eq!(parsed, rows);
     Ok(())
 }
+
+/// A program has written a word among the dates that an import has stored.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_goes_back_into_its_own_table() -> Result<()> {
+    let desk = Desk::new("own-table").await?;
+    desk.check("", "import", "day\n31/01/2026\n", Ok(("'2026-01-31'", ""))).await?;
+    run(&desk.cluster, &["sql", desk.database, "INSERT INTO t VALUES('soon')"])?;
+    for format in ["--format=csv", "--format=json"] {
+        let text = run(&desk.cluster, &["export", desk.database, "--table=t", format])?;
+        run(&desk.cluster, &["sql", desk.database, "DELETE FROM t"])?;
+        desk.add("import", text, Ok(("'2026-01-31' 'soon'", ""))).await?;
+    }
+    Ok(())
+}

@@ -108,3 +108,25 @@ async fn stored_tables_take_their_files() -> Result<()> {
     )
     .await
 }
+
+/// The changelog's step for a table that holds numbers and dates as text.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_of_texts_gets_its_types_through_an_export() -> Result<()> {
+    const OLD: &str = "CREATE TABLE t(id INTEGER, day TEXT, price TEXT, fee REAL);
+        INSERT INTO t VALUES(1, '31/01/2026', '-$3.50', '1,250.50'), (2, 'NA', 'NA', 2);
+        CREATE UNIQUE INDEX one ON t(id); CREATE VIEW all_of_t AS SELECT * FROM t;
+        CREATE TABLE child(id REFERENCES t(id) ON DELETE CASCADE); INSERT INTO child VALUES(1)";
+    const SWAP: &str = "PRAGMA foreign_keys = OFF; PRAGMA legacy_alter_table = ON; BEGIN;
+        DROP TABLE t; ALTER TABLE t_new RENAME TO t; CREATE UNIQUE INDEX one ON t(id); COMMIT";
+    let desk = Desk::new("texts-of-old").await?;
+    desk.reset(OLD).await?;
+    let path = desk.cluster.scratch("texts-of-old.csv");
+    run(&desk.cluster, &["export", desk.database, &path, "--query", "SELECT * FROM t"])?;
+    run(&desk.cluster, &["import", desk.database, &path, "--table", "t_new"])?;
+    run(&desk.cluster, &["sql", desk.database, SWAP])?;
+
+    assert_eq!(desk.rows().await?, "1,'2026-01-31',-3.5,1250.5 2,NULL,NULL,2.0");
+    let joined = "SELECT count(*) FROM all_of_t JOIN child USING(id)";
+    assert_eq!(integer(&desk.cluster, desk.database, joined).await?, 1);
+    Ok(())
+}

@@ -42,6 +42,7 @@ async fn what_only_resembles_it_is_data() -> Result<()> {
         (NEW, "a,b\nAlien,1\nStar Wars: A New Hope,\n", "'Alien',1 'Star Wars: A New Hope',NULL"),
         (NEW, "1\tann\t\\N\n2\tbob\t3.5\n", "1,'ann',NULL 2,'bob',3.5"),
         (NEW, "\"a\"\t\"b\"\n\"r\"\t1\t\"x\"\n", "'r',1,'x'"),
+        (NEW, "id,a,n\n1,x,5\n2,y,6\n3,Total Recall,7\n", "1,'x',5 2,'y',6 3,'Total Recall',7"),
         (NEW, "a,b\nann,unknown\nbob,3\n", "'ann','unknown' 'bob','3'"),
         (NEW, "a,b\nann, Oslo \nbob, Rome\n", "'ann','Oslo ' 'bob','Rome'"),
         (NEW, "a, b\n ann, Oslo\nbob,Rome\n", "' ann',' Oslo' 'bob','Rome'"),
@@ -62,7 +63,7 @@ async fn a_row_that_may_be_data_or_not_is_refused() -> Result<()> {
     let totals = [("--skip-last 1", "'a',1"), ("--accept totals", "'a',1 'Total',5")];
     let sizes = [("--header", "'shirt',7,4"), ("--no-header", "'size',36,38 'shirt',7,4")];
     for (schema, text, cause, ways) in [
-        (T, "name,qty\na,1\nTotal,5\n", "totals or a balance (line 3", &totals[..]),
+        (T, "name,qty\na,1\nTotal,5\n", "a balance or a note (line 3", &totals[..]),
         (
             T,
             "name,qty\na,1\nb,2\nc,4\nAll,7\n",
@@ -83,6 +84,12 @@ async fn a_row_that_may_be_data_or_not_is_refused() -> Result<()> {
             "day,a,n\n2026-01-15,x,5\n\n,Closing,9\n",
             "balance",
             &[("--skip-last 1", "'2026-01-15','x',5")],
+        ),
+        (
+            T,
+            "name,qty\na,1\n\nb,\nc,\n",
+            "a note (line 4",
+            &[("--accept totals", "'a',1 'b',NULL 'c',NULL")],
         ),
         (T, "name,qty\na,1\nSubtotal,1\nb,2\n", "the totals of the rows above", &[]),
         (NEW, "mass,length\nkg,m\n1,2\n", "may have units", &[("--skip-first 1", "1,2")]),
@@ -160,6 +167,7 @@ async fn json_of_an_unclear_shape_is_refused() -> Result<()> {
         (r#"{"name":["tea","salt"],"qty":[1,2]}"#, &[("--transpose", CLEAN)]),
         (r#"{"qty":{"tea":1,"salt":2}}"#, &[("--transpose", CLEAN)]),
         (r#"{"customer":"ann","items":[{"a":1}]}"#, &[("--rows-in items", "1")]),
+        (r#"{"columns":["a"],"index":["ann"],"data":[[1]]}"#, &[]),
         (r#"{"0":{"a":1},"1":{"a":2}}"#, &[]),
         (r#"{"answer":{"docs":[{"a":1}]}}"#, &[]),
     ] {

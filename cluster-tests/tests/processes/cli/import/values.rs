@@ -198,6 +198,11 @@ async fn two_readings_are_refused_with_the_option_for_each() -> Result<()> {
         ("a,b\n\"1,250\",x\n", "mark is unclear", &[("--decimal point", "1250,'x'")]),
         ("a;b\n1.1;12.500\n", "column b: the decimal mark", &[("--decimal comma", "1.1,12500")]),
         ("a;b\n3,10;x\n3,1;y\n", "may be a version", &[("--type a=TEXT", "'3,10','x' '3,1','y'")]),
+        (
+            "a,b\n\"1,2\",x\n",
+            "or a list",
+            &[("--decimal comma", "1.2,'x'"), ("--type a=TEXT", "'1,2','x'")],
+        ),
         ("a\n4.00638E+12\n", "may have rounded", &[("--type a=TEXT", "'4.00638E+12'")]),
     ] {
         desk.doubt(NEW, "import", text, cause, ways).await?;

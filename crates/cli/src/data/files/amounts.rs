@@ -19,7 +19,8 @@ pub(super) struct Amounts {
     pub has_cents: bool,
     pub has_one_decimal: bool,
     has_minus: bool,
-    pub has_comma: bool,
+    /// The first value with a comma.
+    pub with_comma: Option<Example>,
     pub is_formatted: bool,
     has_plus_or_exponent: bool,
     /// Number of values such as `(212)` or `555 123 456` that are as long as the first of them.
@@ -43,6 +44,9 @@ impl Amounts {
         self.has_minus |= value < 0.0 && number.look != Look::Either;
         if number.look != Look::Plain {
             self.add_look(number.look, word, line);
+        }
+        if self.with_comma.is_none() && word.contains(',') {
+            self.with_comma = Some(example());
         }
         if number.amount.is_large() {
             self.large.get_or_insert_with(example);
@@ -75,7 +79,6 @@ impl Amounts {
 
     fn add_look(&mut self, look: Look, word: &str, line: u64) {
         self.is_formatted = true;
-        self.has_comma |= word.contains(',');
         let is_long = word.len() > PHONE_DIGITS_MIN;
         if look == Look::Code || look == Look::Either && word.starts_with('+') && is_long {
             self.code.get_or_insert_with(|| Example::new(line, word));

@@ -151,7 +151,7 @@ impl<'a> Choice<'a> {
     fn usual_mark(&self, by_point: &Candidate) -> Option<Decimal> {
         let is_integer = self.reader.column.is_integer;
         let is_padded = self.survey.unclear.as_ref().is_some_and(|it| it.text.ends_with('0'));
-        let is_usual = if by_point.amounts.has_comma {
+        let is_usual = if by_point.amounts.with_comma.is_some() {
             is_integer
         } else {
             !(is_integer && is_padded && by_point.amounts.has_fraction)
@@ -166,6 +166,15 @@ impl<'a> Choice<'a> {
             self.changes.push("numbers with a decimal comma".into());
         } else if amounts.is_formatted && amounts.unit.is_none() {
             self.changes.push("formatted numbers".into());
+        }
+        let has_only_short_fractions = !amounts.has_cents && amounts.unit.is_none();
+        let may_be_lists =
+            self.separator == b',' && decimal == Decimal::Comma && has_only_short_fractions;
+        let is_open = self.reader.column.awaits_type && self.options.decimal.is_none();
+        if let Some(example) = amounts.with_comma.as_ref().filter(|_| may_be_lists && is_open) {
+            let advice =
+                format!("use --decimal comma for numbers, or {}", self.option("--type", "TEXT"));
+            self.refuse("decimal-comma", "a value may be a number or a list", example, &advice);
         }
         if self.reader.column.is_integer && amounts.has_fraction {
             self.changes.push("fractions among integers".into());
@@ -186,8 +195,9 @@ impl<'a> Choice<'a> {
             }
         }
 
-        let has_marks = amounts.has_comma || amounts.has_fraction;
-        let is_unusual = self.separator != b',' || amounts.has_comma || decimal == Decimal::Comma;
+        let has_marks = amounts.with_comma.is_some() || amounts.has_fraction;
+        let is_unusual =
+            self.separator != b',' || amounts.with_comma.is_some() || decimal == Decimal::Comma;
         if self.reader.column.awaits_type
             && is_sure
             && (has_marks || decimal == Decimal::Comma)

@@ -143,7 +143,11 @@ impl Reader {
                     numbers::by_any_mark(word).is_some() && word.contains(char::is_numeric);
                 is_marked && !word.is_empty() && !is_number
             }
-            Allowed::DatesOrText if column.spelling.date_format.is_some() => false,
+            Allowed::DatesOrText if column.spelling.date_format.is_some() => {
+                let is_date = dates::detect(word, options).next().is_some()
+                    || column.spelling.date_format.as_deref().is_some_and(is_form);
+                !(is_date || word.is_empty() || is_gap(word) && !is_marked)
+            }
             _ if options.date_forms(&column.name).any(is_form) => false,
             // JSON has no second way to write a text, so all but the usual forms of dates stay.
             Allowed::Dates if notation == Notation::JsonString => {
@@ -279,8 +283,8 @@ impl Reader {
         let is_number = || numbers::by_any_mark(word).is_some();
         match self.allowed {
             Allowed::Text => true,
-            Allowed::DatesOrText => !is_rewritten(),
-            Allowed::Dates => dates::is_readable(word) && !is_rewritten(),
+            Allowed::DatesOrText if self.column.spelling.date_format.is_none() => !is_rewritten(),
+            Allowed::Dates | Allowed::DatesOrText => dates::is_readable(word) && !is_rewritten(),
             Allowed::Mixed => !is_number(),
             Allowed::Any | Allowed::NewType => {
                 !is_number() && !is_rewritten() && booleans::usual(word, &self.column).is_none()

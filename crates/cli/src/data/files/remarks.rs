@@ -71,7 +71,7 @@ pub const LIKE_HEADER: Remark = refusal(
     "a row repeats the header",
     "use --all-rows if it is data, or --no-header if the first line is data too",
 );
-pub const TOTALS: Remark = refusal("totals", "a row may have totals or a balance", "");
+pub const TOTALS: Remark = refusal("totals", "a row may have totals, a balance or a note", "");
 pub const SUBTOTALS: Remark = refusal(
     "subtotals",
     "a row has the totals of the rows above it",

@@ -42,7 +42,13 @@ pub(super) fn look_inside(
     }
 
     if let Some((key, columns)) = named_lists(&first).filter(|_| is_alone) {
-        return (Options { rows_in: Some(key), columns, ..options }, Vec::new());
+        // Labels of rows that do more than count them would be lost.
+        let has_labels = |(key, value): &&Entry| {
+            key == "index" && !value.get().replace(char::is_whitespace, "").starts_with("[0")
+        };
+        let refusal =
+            first.iter().find(has_labels).map(|it| Finding::new(remarks::NESTED, &excerpt(&it.0)));
+        return (Options { rows_in: Some(key), columns, ..options }, Vec::from_iter(refusal));
     }
 
     let is_page = |key: &str| is_listed(key, PAGE_KEYS);

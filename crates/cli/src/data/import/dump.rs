@@ -293,13 +293,23 @@ fn rebuild_stale_indexes(sqlite: &Connection) -> Result<Option<Finding>> {
         let table = lexer::quoted(name);
         let check = format!("INSERT INTO {table}({table}, rank) VALUES ('integrity-check', 1)");
         let code = sqlite.execute_batch(&check).err().and_then(|error| error.sqlite_error_code());
-        code == Some(rusqlite::ErrorCode::DatabaseCorrupt)
+        code == Some(rusqlite::ErrorCode::DatabaseCorrupt) && !is_partial(sqlite, name)
     };
     let stale: Vec<&str> = names.iter().filter(is_stale).map(String::as_str).collect();
     for table in stale.iter().map(|name| lexer::quoted(name)) {
         sqlite.execute_batch(&format!("INSERT INTO {table}({table}) VALUES ('rebuild')"))?;
     }
     Ok((!stale.is_empty()).then(|| Finding::new(remarks::STALE_INDEX, &stale.join(", "))))
+}
+
+/// True when an index has only some rows of its content. Its owner may have left the others out.
+fn is_partial(sqlite: &Connection, index: &str) -> bool {
+    let indexed = format!("SELECT id FROM {}", lexer::quoted(&format!("{index}_docsize")));
+    let content = format!("SELECT rowid FROM {}", lexer::quoted(index));
+    let query = format!(
+        "SELECT EXISTS({content} EXCEPT {indexed}) AND NOT EXISTS({indexed} EXCEPT {content})"
+    );
+    sqlite.query_row(&query, [], |row| row.get(0)) == Ok(true)
 }
 
 /// Fails if the beginning of a long statement is wrong. After a stray quote, the rest of the dump

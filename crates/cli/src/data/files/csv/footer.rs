@@ -35,14 +35,15 @@ fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
 /// True when a row says by its first fields or by its sums that it may have totals. `above` is the
 /// first field of the row before.
 pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
+    let is_label =
+        |text: &&str| words(text).next_back().is_some_and(|word| is_listed(word, LABELS));
     // `Total Recall` needs more than its name.
-    let is_label = |text: &&str| {
-        let last = words(text).next_back().is_some_and(|word| is_listed(word, LABELS));
-        last || row.has_long_sums() && words(text).any(|word| is_listed(word, LABELS))
-    };
+    let has_weak_label =
+        row.has_long_sums() && words(fields[0]).any(|word| is_listed(word, LABELS));
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
-    row.numbers > 0 && (fields.iter().any(is_label) || replaces_date || row.has_only_sums())
+    row.numbers > 0
+        && (fields.iter().any(is_label) || has_weak_label || replaces_date || row.has_only_sums())
 }
 
 fn is_word(text: &str) -> bool {
@@ -211,7 +212,9 @@ impl Footer {
         }
         let text = record.field(0).0;
         let Some(above) = &self.above else { return is_end_text(text) };
-        let is_apart = self.has_gap && !self.is_sparse && !is_data(text.trim());
+        // A line with all its fields may be a row that is not filled in yet.
+        let is_no_row = record.width() < file.width_min || is_prose(text);
+        let is_apart = self.has_gap && !self.is_sparse && is_no_row && !is_data(text.trim());
         let is_below = is_apart || self.totals.is_some() || !self.notes.is_empty();
         is_below && file.width > 1 || begins_notes(text, above, file.width)
     }
@@ -235,8 +238,9 @@ impl Footer {
         let row = self.sums.add(record.texts());
         let first = record.field(0).0;
         let above = self.above.as_deref().unwrap_or_default();
-        let is_apart =
-            self.has_gap && !self.is_sparse && !first.contains(char::is_numeric) && is_data(above);
+        let is_alone = record.used_width() == 1 && file.width > 1;
+        let is_odd = !first.contains(char::is_numeric) && (is_alone || is_data(above));
+        let is_apart = self.has_gap && !self.is_sparse && is_odd;
         let is_open = (is_apart || may_have_totals([first, record.field(1).0], above, &row))
             && !is_marked(file, record)
             && !file.options.accepts(remarks::TOTALS);

@@ -218,7 +218,11 @@ impl<'a> Sample<'a> {
     }
 
     fn begins_with_exact_names(&self) -> bool {
-        self.rows.first().is_some_and(|row| row.texts().eq(self.table.iter().map(|it| &it.name)))
+        // An export may have put `'` before a name.
+        let names = self.table.iter().map(|it| it.name.trim_start_matches('\''));
+        self.rows
+            .first()
+            .is_some_and(|row| row.texts().map(|it| it.trim_start_matches('\'')).eq(names))
     }
 
     fn has_decimal_commas(&self) -> bool {
@@ -237,7 +241,12 @@ impl<'a> Sample<'a> {
 
     /// Counts the fields that name a column of the table.
     fn named(&self, row: &Record) -> usize {
-        row.texts().filter(|text| *text != NULL && self.finder.find(text).is_some()).count()
+        let is_name = |text: &str| self.finder.find(text).is_some();
+        let fields =
+            (0..row.width()).map(|at| row.field(at)).filter(|field| *field != (NULL, false));
+        fields
+            .filter(|(text, _)| is_name(text) || text.strip_prefix('\'').is_some_and(is_name))
+            .count()
     }
 
     fn show(&self, at: usize) -> String {

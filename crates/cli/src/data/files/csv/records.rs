@@ -179,6 +179,13 @@ impl<'a> Records<'a> {
         Ok(self.peek()?.is_none_or(|byte| byte == self.separator || matches!(byte, b'\r' | b'\n')))
     }
 
+    /// Returns the next record that is not empty, or else an empty one.
+    pub(super) fn next_filled(&mut self) -> Result<Record> {
+        let mut record = Record::default();
+        while self.read(&mut record)? && record.is_empty() {}
+        Ok(record)
+    }
+
     /// Reads the next record. An empty line is one empty field. Returns false at the end.
     pub(crate) fn read(&mut self, record: &mut Record) -> Result<bool> {
         self.skip_to(self.line())?;

@@ -48,19 +48,18 @@ pub(super) struct CsvFile {
 impl CsvFile {
     pub(crate) fn new(open: Open<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
         let layout = layout::detect(&mut *open()?, table, options)?;
-        let mut first = Record::default();
-        let mut first_data = Record::default();
+        let mut first;
+        let mut first_data;
         {
             let mut input = open()?;
             let mut records = Records::new(&mut *input, layout.separator, options);
             records.skip_to(layout.first_line)?;
-            while records.read(&mut first)? && first.is_empty() {}
-            first_data.clone_from(&first);
-            // The first pass reports an error of this row.
-            while layout.has_header
-                && records.read(&mut first_data).unwrap_or(false)
-                && first_data.is_empty()
-            {}
+            first = records.next_filled()?;
+            first_data = first.clone();
+            if layout.has_header {
+                // The first pass reports an error of this row.
+                first_data = records.next_filled().unwrap_or_default();
+            }
         }
         if first.is_empty() && !options.all_rows {
             first = Record::default();
