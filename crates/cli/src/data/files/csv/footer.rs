@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use super::records::Record;
 use super::table::{CsvFile, NOTES_MAX, Visit};
-use crate::data::files::field::{NULL, Notation};
+use crate::data::files::field::{self, NULL, Notation};
 use crate::data::files::remarks::{self, Example, Finding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
 use crate::data::files::values::{dates, is_data, is_gap, is_listed};
@@ -190,8 +190,9 @@ pub(super) struct Footer {
 /// True when a row is data, whatever it looks like. sqlite3's `.import` stores all rows.
 fn is_marked(file: &CsvFile, record: &Record) -> bool {
     let is_mark = |at: usize| {
-        let field = record.field(at);
-        field == (NULL, false) || file.notation(field) == Notation::MarkedText
+        let (text, is_quoted) = record.field(at);
+        let is_literal = !is_quoted && field::literal(text).is_some();
+        is_literal || file.notation((text, is_quoted)) == Notation::MarkedText
     };
     file.options.all_rows || file.options.as_sqlite3 || is_mark(0) || is_mark(1)
 }

@@ -255,7 +255,8 @@ impl CsvFile {
                 remarks.add(remarks::SKIPPED_LINE, line, &record.shown());
                 continue;
             }
-            if header_words > 0 && self.has_names_of_header(&record) {
+            let is_null_row = record.field(0) == (field::NULL, false);
+            if header_words > 0 && !is_null_row && self.has_names_of_header(&record) {
                 if header_words > 1 {
                     self.check_order_of_header(&record)?;
                     footer.end_table(self, &mut remarks);

@@ -86,7 +86,9 @@ impl Writer {
                 *is_quoted = is_unusual(text, reader, &self.options);
 
                 let is_kept = || {
-                    let needs_quotes = field::needs_quotes(text, self.separator);
+                    // With one column, a reader may take either character for the separator.
+                    let has_comma = self.readers.len() == 1 && text.contains(',');
+                    let needs_quotes = has_comma || field::needs_quotes(text, self.separator);
                     let notation =
                         if needs_quotes { Notation::Quoted } else { Notation::MarkedText };
                     reader.is_always_text(Field { text, notation }, &self.options)

@@ -219,7 +219,8 @@ fn ungrouped(digits: &str, mark: char) -> Option<Cow<'_, str>> {
         let is_grouped = (1..=3).contains(&first.len())
             && !first.starts_with('0')
             && middle.iter().all(|group| middle_digits.contains(&group.len()))
-            && last.len() == 3;
+            && last.len() == 3
+            && !rest.contains(['e', 'E']);
         is_grouped.then_some(())?;
     }
     let plain = groups.concat();
