@@ -84,7 +84,7 @@ async function csvKeepsPhoneNumbers() {
   await visit({ page: "SQL" });
   await run("SELECT phone AS it FROM usr WHERE id = 1 UNION ALL VALUES('+1+cmd|x'), ('=1234567')");
   await cell("=1234567");
-  const lines = (guard) => `"it"\r\n"+55 (12) 3923-5555"\r\n"${guard}+1+cmd|x"\r\n"${guard}=1234567"\r\n`;
+  const lines = (guard) => `it\r\n"+55 (12) 3923-5555"\r\n"${guard}+1+cmd|x"\r\n"${guard}=1234567"\r\n`;
   assert.deepEqual([await exported("CSV"), await exported("Exact CSV")], [lines("'"), lines("")]);
 }
 

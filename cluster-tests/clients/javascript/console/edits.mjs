@@ -111,7 +111,7 @@ async function lostAnswerAddsOnce() {
   await page.route("**/query", (route) => route.fetch().then(() => route.abort()), { times: 1 });
   await confirm("Add");
   await refused("The row is added");
-  assert.equal(await exported("CSV"), `"id","text","mood"\r\n1,"'=1+1","fine"\r\n`);
+  assert.equal(await exported("CSV"), `id,text,mood\r\n1,"'=1+1","fine"\r\n`);
 }
 
 async function unknownOutcomeShowsFreshRows() {

@@ -155,6 +155,7 @@ async fn the_users_form_reads_all_dates_or_refuses() -> Result<()> {
             Some("'2026-01-31T10:00:00-08:00'"),
         ),
         ("a=%F_%R_%Z", "2026-01-31_10:00_PST", None),
+        ("%F%t%R%t%Z", "2026-01-31 10:00 CET", None),
         ("a=%s", "1767225600000", None),
         ("a=%d/%m/%Y", "1/2/202", None),
         ("%d/%m/%Y", "01/02/2026\n01/13/2026", None),

@@ -41,10 +41,10 @@ pub enum Format {
     Csv,
     /// Values with tabs between them
     Tsv,
-    /// One JSON object on each line
+    /// One JSON object on each line; an import also takes an array of objects
     #[value(alias = "ndjson")]
     Jsonl,
-    /// One JSON array, with an object for each row; an import takes either for both
+    /// One JSON array, with an object for each row; also called json-array
     #[value(alias = "json-array")]
     Json,
 }

@@ -69,7 +69,7 @@ pub struct Options {
     #[arg(long)]
     pub pad: bool,
     /// CSV: add _2, _3 and so on to names that the header repeats, as is the default
-    #[arg(long, hide = true)]
+    #[arg(long)]
     pub number_names: bool,
     /// The decimal mark; the other mark then groups thousands [default: detected]
     #[arg(long, value_name = "MARK")]
@@ -115,7 +115,7 @@ pub struct Options {
     #[arg(long, value_name = "COLUMN", requires = "transpose")]
     pub labels: Option<String>,
     /// JSON: read NaN as NULL, and Infinity as a number, as is the default
-    #[arg(long, hide = true)]
+    #[arg(long)]
     pub allow_nan: bool,
     /// The rules of sqlite3's `.import`: a new table has a header and TEXT columns, a quote within a
     /// field is text, and `skip` counts rows.

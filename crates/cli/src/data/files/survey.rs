@@ -2,6 +2,8 @@
 //!
 //! *Invariant*: they follow from all values of the file, not from a sample.
 
+use jiff::tz::Offset;
+
 use quire_client::Value;
 
 use super::amounts::Amounts;
@@ -143,7 +145,13 @@ impl Survey {
     }
 
     fn try_given_forms(&mut self, first: &str, options: &Options) {
-        let fits = |form: &Form| form.read(first, options).is_some();
+        // A date in an unknown zone is meant too, and must be refused.
+        let zone = [(first.rsplit(' ').next().unwrap_or(first).to_owned(), Offset::UTC)];
+        let fits = |form: &Form| {
+            form.read(first, options)
+                .or_else(|| Form::new(&form.text, &zone).read(first, options))
+                .is_some()
+        };
         let is_named =
             options.names_dates(&self.reader.column.name) && !self.given_forms.is_empty();
         // If earlier files had `31/01/2026`, then `02/28/2026` is a sign of trouble.

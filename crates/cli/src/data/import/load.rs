@@ -19,7 +19,7 @@ use quire_client::{DriverError, Session};
 use super::bookmark::{self, Bookmark, Unfinished};
 use super::insert::Part;
 use super::references;
-use super::report::{RunArgs, show_rows};
+use super::report::{RunArgs, print_notes, show_rows};
 use super::rows::{RowFile, advice, refusal};
 use super::table::Table;
 use crate::data::files::column::Column;
@@ -37,7 +37,9 @@ pub(crate) struct Load {
     table: Table,
     file: Arc<RowFile>,
     run: RunArgs,
-    /// The number of rows, if a rehearsal has counted them.
+    /// What the summary says beyond its first line.
+    notes: Vec<Finding>,
+    /// The number of rows, if a rehearsal has counted them and printed the summary.
     rehearsed: Option<u64>,
     unfinished: Unfinished,
     /// The place after the rows that an earlier command has stored.
@@ -111,12 +113,11 @@ impl Load {
             table,
             file: Arc::new(file),
             run,
+            notes,
             rehearsed: None,
             unfinished,
             start: Bookmark::default(),
         };
-        load.print_summary();
-        load.report(notes)?;
         if run.dry_run || run.resume > 0 || !load.unfinished.bookmarks.is_empty() {
             load.rehearse(session, out).await.map_err(|error| refusal(&load.file.name, &error))?;
         }
@@ -137,6 +138,7 @@ impl Load {
         self.start = start;
         self.rehearsed = Some(rehearsal.count - resume);
 
+        self.print_summary();
         if self.run.dry_run && !rehearsal.first_rows.is_empty() {
             let (names, rows) = self.file.as_stored(&rehearsal.first_rows)?;
             show_rows(out, &names, &rows)?;
@@ -155,6 +157,7 @@ impl Load {
             self.table.name,
             plan.columns.iter().map(define).collect::<Vec<_>>().join(", ")
         ));
+        print_notes(&self.notes);
     }
 
     fn report(&self, findings: Vec<Finding>) -> Result<()> {
@@ -189,6 +192,9 @@ impl Load {
             self.run.commit_every.is_none() || !session.in_transaction(),
             "--commit-every cannot be used in a transaction"
         );
+        if self.rehearsed.is_none() {
+            self.print_summary();
+        }
         let ending = if self.run.dry_run { Ending::Trial } else { Ending::Commit };
         let Err(mut error) = self.attempt(session, ending, progress).await else {
             return Ok(self.rehearsed.unwrap_or(progress.inserted));

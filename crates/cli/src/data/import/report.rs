@@ -71,10 +71,14 @@ impl RunArgs {
 
     /// Like [`Self::judge`], and prints the notes.
     pub(super) fn report(self, findings: Vec<Finding>, options: &Options) -> Result<()> {
-        for finding in self.judge(findings, options)? {
-            note(format_args!("note: {}", finding.text()));
-        }
+        print_notes(&self.judge(findings, options)?);
         Ok(())
+    }
+}
+
+pub(super) fn print_notes(notes: &[Finding]) {
+    for finding in notes {
+        note(format_args!("note: {}", finding.text()));
     }
 }
 
