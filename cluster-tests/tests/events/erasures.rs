@@ -227,7 +227,7 @@ async fn erasures_are_read_from_behind_a_closed_gate() -> Result<()> {
 
     let said = operator.run("import main before.db --replace", 0)?;
     ensure!(said.contains("repeated 1 erasure in main") && !said.contains("perhaps"), "{said}");
-    ensure!(said.contains("lacks (t);") && !said.contains("quire_"), "{said}");
+    ensure!(said.contains("lacks (t)\n") && !said.contains("quire_"), "{said}");
     assert_eq!(keys.unseal(&ann).await?, None);
     Ok(())
 }
