@@ -306,7 +306,7 @@ func constraints(ctx context.Context, w *world) error {
 		{"INSERT INTO strict VALUES(2, 'b', 'n', 1, 9)", 787, "FOREIGN KEY constraint failed"},
 		{"INSERT INTO nowhere VALUES(1)", 1, "no such table: nowhere"},
 		{"SELEKT 1", 1, `near "SELEKT": syntax error`},
-		{"ATTACH 'x.db' AS x", 23, "not authorized: ATTACH or VACUUM INTO a file"},
+		{"ATTACH 'x.db' AS x", 23, "not authorized: ATTACH or VACUUM INTO a file: for a copy of the database, run `quire dump`"},
 	} {
 		_, err := w.db.ExecContext(ctx, wrong.sql)
 		if code(err) != wrong.code || err.Error() != wrong.text {
