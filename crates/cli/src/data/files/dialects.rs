@@ -89,37 +89,37 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
     #[derive(Clone, Copy)]
     enum Within {
         Code,
-        Quotes(char),
-        Escape(char),
+        Quotes(u8),
+        Escape(u8),
         LineComment,
         BlockComment,
     }
 
     let mut within = Within::Code;
-    let mut previous = ' ';
-    Rewritten::new(input, move |c, out| {
-        let before = std::mem::replace(&mut previous, c);
-        within = match (within, before, c) {
-            (Within::Quotes(quote @ ('\'' | '"')), _, '\\') => {
-                // The next character decides what this backslash becomes.
+    let mut previous = b' ';
+    Rewritten::new(input, move |byte, out| {
+        let before = std::mem::replace(&mut previous, byte);
+        within = match (within, before, byte) {
+            (Within::Quotes(quote @ (b'\'' | b'"')), _, b'\\') => {
+                // The next byte decides what this backslash becomes.
                 within = Within::Escape(quote);
                 return;
             }
             (Within::Escape(quote), ..) => {
-                out.push(if c == quote { quote } else { '\\' });
+                out.push(if byte == quote { quote } else { b'\\' });
                 Within::Quotes(quote)
             }
-            (Within::Code, _, '\'' | '"' | '`') => Within::Quotes(c),
-            (Within::Code, '-', '-') => Within::LineComment,
-            (Within::Code, '/', '*') => {
-                previous = ' ';
+            (Within::Code, _, b'\'' | b'"' | b'`') => Within::Quotes(byte),
+            (Within::Code, b'-', b'-') => Within::LineComment,
+            (Within::Code, b'/', b'*') => {
+                previous = b' ';
                 Within::BlockComment
             }
-            (Within::Quotes(quote), ..) if c == quote => Within::Code,
-            (Within::LineComment, _, '\n') | (Within::BlockComment, '*', '/') => Within::Code,
+            (Within::Quotes(quote), ..) if byte == quote => Within::Code,
+            (Within::LineComment, _, b'\n') | (Within::BlockComment, b'*', b'/') => Within::Code,
             _ => within,
         };
-        out.push(c);
+        out.push(byte);
     })
 }
 
@@ -127,55 +127,55 @@ pub fn mysql_quotes(input: &mut dyn BufRead) -> impl BufRead {
 pub(super) fn json_without_nan(input: &mut dyn BufRead) -> impl BufRead {
     let mut in_string = false;
     let mut is_escaped = false;
-    let mut word = String::new();
-    Rewritten::new(input, move |c, out| {
-        if !in_string && (matches!(c, 'N' | 'I') || !word.is_empty()) {
-            word.push(c);
-            match word.as_str() {
-                "NaN" => out.push_str("null"),
-                "Infinity" => out.push_str("9.0e999"),
-                start if "NaN".starts_with(start) || "Infinity".starts_with(start) => return,
-                other => out.push_str(other),
+    let mut word = Vec::new();
+    Rewritten::new(input, move |byte, out| {
+        if !in_string && (matches!(byte, b'N' | b'I') || !word.is_empty()) {
+            word.push(byte);
+            match word.as_slice() {
+                b"NaN" => out.extend(b"null"),
+                b"Infinity" => out.extend(b"9.0e999"),
+                start if b"NaN".starts_with(start) || b"Infinity".starts_with(start) => return,
+                other => out.extend(other),
             }
             word.clear();
             return;
         }
-        in_string ^= c == '"' && !is_escaped;
-        is_escaped = c == '\\' && !is_escaped;
-        out.push(c);
+        in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        out.push(byte);
     })
 }
 
-/// A text in which `rewrite` has replaced each character. `input` must return whole characters.
+/// A text in which `rewrite` has replaced each byte.
 struct Rewritten<'a, F> {
     input: &'a mut dyn BufRead,
     rewrite: F,
-    text: String,
+    text: Vec<u8>,
     consumed: usize,
 }
 
-impl<'a, F: FnMut(char, &mut String)> Rewritten<'a, F> {
+impl<'a, F: FnMut(u8, &mut Vec<u8>)> Rewritten<'a, F> {
     fn new(input: &'a mut dyn BufRead, rewrite: F) -> Self {
-        Rewritten { input, rewrite, text: String::new(), consumed: 0 }
+        Rewritten { input, rewrite, text: Vec::new(), consumed: 0 }
     }
 }
 
-impl<F: FnMut(char, &mut String)> BufRead for Rewritten<'_, F> {
+impl<F: FnMut(u8, &mut Vec<u8>)> BufRead for Rewritten<'_, F> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.consumed == self.text.len() {
-            let chunk = str::from_utf8(self.input.fill_buf()?).map_err(io::Error::other)?;
+            let chunk = self.input.fill_buf()?;
             if chunk.is_empty() {
                 break;
             }
             self.text.clear();
             self.consumed = 0;
-            for c in chunk.chars() {
-                (self.rewrite)(c, &mut self.text);
+            for &byte in chunk {
+                (self.rewrite)(byte, &mut self.text);
             }
             let bytes = chunk.len();
             self.input.consume(bytes);
         }
-        Ok(&self.text.as_bytes()[self.consumed..])
+        Ok(&self.text[self.consumed..])
     }
 
     fn consume(&mut self, bytes: usize) {
@@ -183,7 +183,7 @@ impl<F: FnMut(char, &mut String)> BufRead for Rewritten<'_, F> {
     }
 }
 
-impl<F: FnMut(char, &mut String)> Read for Rewritten<'_, F> {
+impl<F: FnMut(u8, &mut Vec<u8>)> Read for Rewritten<'_, F> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.fill_buf()?.read(out)?;
         self.consume(read);

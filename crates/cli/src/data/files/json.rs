@@ -8,7 +8,6 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::fmt::Write as _;
 use std::io::BufRead;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -229,6 +228,8 @@ fn compact(json: &str) -> String {
 /// Writes rows as objects.
 pub struct Writer {
     readers: Vec<Reader>,
+    /// The names of the columns, in quotes.
+    keys: Vec<String>,
     options: Options,
 }
 
@@ -236,7 +237,9 @@ impl Writer {
     pub fn new(columns: &[Column]) -> Writer {
         let options = Options::default();
         let readers = columns.iter().map(|it| Reader::new(it.clone(), &options)).collect();
-        Writer { readers, options }
+        let keys =
+            columns.iter().map(|it| serde_json::Value::from(&*it.name).to_string()).collect();
+        Writer { readers, keys, options }
     }
 
     pub fn write_row(&self, out: &mut String, row: &[Value]) {
@@ -258,8 +261,7 @@ impl Writer {
                 ValueRef::Blob(blob) => format!(r#"{{"base64":"{}"}}"#, base64(blob)),
                 _ => "null".to_owned(),
             };
-            let before = if at == 0 { '{' } else { ',' };
-            let _infallible = write!(out, "{before}{}:{value}", quoted(&reader.column.name));
+            out.extend([if at == 0 { "{" } else { "," }, &self.keys[at], ":", &value]);
         }
         out.push('}');
     }

@@ -43,7 +43,7 @@ pub(super) fn scan(
 ) -> Result<Surroundings> {
     let position = Position::default();
     let mut input = json_without_nan(input);
-    let input = BufReader::new(&mut input as &mut dyn BufRead).bytes();
+    let input = BufReader::new(&mut input as &mut dyn BufRead);
     let mut parser = serde_json::Deserializer::from_reader(Counted { input, position: &position });
     let mut objects = Objects {
         position: &position,
@@ -94,7 +94,7 @@ struct Position {
 /// Keeps the position up to date.
 struct Counted<'a> {
     /// The parser asks for single bytes.
-    input: io::Bytes<BufReader<&'a mut dyn BufRead>>,
+    input: BufReader<&'a mut dyn BufRead>,
     position: &'a Position,
 }
 
@@ -102,7 +102,8 @@ impl Read for Counted<'_> {
     #[inline]
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let Some(first) = out.first_mut() else { return Ok(0) };
-        let Some(byte) = self.input.next().transpose()? else { return Ok(0) };
+        let Some(&byte) = self.input.fill_buf()?.first() else { return Ok(0) };
+        self.input.consume(1);
         let mut line = self.position.line.get();
         let bytes = self.position.row_bytes.get();
         if bytes > ROW_BYTES_MAX {

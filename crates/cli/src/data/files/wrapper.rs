@@ -3,6 +3,7 @@
 use std::io::{BufRead, Read as _};
 
 use crate::process::shell_word;
+use quire_base::sql::lexer::is_any;
 
 use super::column::Finder;
 use super::csv::records::ROW_BYTES_MAX;
@@ -10,13 +11,15 @@ use super::dialects::json_without_nan;
 use super::objects::{Entries, Entry};
 use super::plan::Options;
 use super::remarks::{self, Finding, excerpt};
-use super::values::is_listed;
 
 /// The usual keys of the rows. They count even if more objects follow, as the pages of an answer do.
-const PAGE_KEYS: &str = "data rows records results values";
+const PAGE_KEYS: &[&str] = &["data", "rows", "records", "results", "values"];
 
 /// Keys whose strings describe an answer. Any other shows a thing of its own, such as an order.
-const ANSWER_KEYS: &str = "status message next previous kind type object version url href etag";
+const ANSWER_KEYS: &[&str] = &[
+    "status", "message", "next", "previous", "kind", "type", "object", "version", "url", "href",
+    "etag",
+];
 
 /// Returns the options with the key of the rows, and a refusal if the shape is unclear. The first
 /// pass reports any error of the file.
@@ -51,11 +54,11 @@ pub(super) fn look_inside(
         return (Options { rows_in: Some(key), columns, ..options }, Vec::from_iter(refusal));
     }
 
-    let is_page = |key: &str| is_listed(key, PAGE_KEYS);
+    let is_page = |key: &str| is_any(key, PAGE_KEYS);
     let has_id =
         first.iter().any(|(key, _)| key.eq_ignore_ascii_case("id") || key.ends_with("_id"));
     let is_own_text =
-        |(key, value): &Entry| value.get().starts_with('"') && !is_listed(key, ANSWER_KEYS);
+        |(key, value): &Entry| value.get().starts_with('"') && !is_any(key, ANSWER_KEYS);
     let is_own = has_id || first.iter().any(is_own_text);
     let has_rows =
         |entry: &&Entry| is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]";
@@ -89,8 +92,7 @@ pub(super) fn look_inside(
 /// Returns the key of the rows and their names, for `{"columns":["a"],"data":[[1]]}`.
 fn named_lists(object: &[Entry]) -> Option<(String, Vec<String>)> {
     let (_, names) = object.iter().find(|(key, _)| key == "columns")?;
-    let (key, _) =
-        object.iter().find(|it| is_listed(&it.0, PAGE_KEYS) && !is_list_of_objects(it))?;
+    let (key, _) = object.iter().find(|it| is_any(&it.0, PAGE_KEYS) && !is_list_of_objects(it))?;
     Some((key.clone(), serde_json::from_str(names.get()).ok()?))
 }
 

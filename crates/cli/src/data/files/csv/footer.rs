@@ -6,12 +6,14 @@
 
 use anyhow::Result;
 
+use quire_base::sql::lexer::is_any;
+
 use super::records::Record;
 use super::table::{CsvFile, NOTES_MAX, Visit};
 use crate::data::files::field::{self, NULL, Notation};
 use crate::data::files::remarks::{self, Example, Finding, Remarks};
 use crate::data::files::values::numbers::{self, Decimal};
-use crate::data::files::values::{dates, is_data, is_gap, is_listed};
+use crate::data::files::values::{dates, is_data, is_gap};
 
 /// A longer file is no report of a spreadsheet, so its columns are not added up.
 const ROWS_MAX: u64 = 100_000;
@@ -22,10 +24,25 @@ const TERMS_MIN: u64 = 3;
 /// Most rows at the end that are taken for balances.
 const BALANCES_MAX: u64 = 5;
 
-const LABELS: &str = "total totals subtotal sum summe gesamt insgesamt totale totaal totalt suma \
-                      razem итого 合计 合計";
-const NOTE_LABELS: &str = "source sources note notes quelle";
-const NOTE_WORDS: &str = "generated exported printed";
+const LABELS: &[&str] = &[
+    "total",
+    "totals",
+    "subtotal",
+    "sum",
+    "summe",
+    "gesamt",
+    "insgesamt",
+    "totale",
+    "totaal",
+    "totalt",
+    "suma",
+    "razem",
+    "итого",
+    "合计",
+    "合計",
+];
+const NOTE_LABELS: &[&str] = &["source", "sources", "note", "notes", "quelle"];
+const NOTE_WORDS: &[&str] = &["generated", "exported", "printed"];
 
 /// Returns the words of a text such as `Account Total:` or `TOTAL (6)`.
 fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
@@ -35,11 +52,9 @@ fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
 /// True when a row says by its first fields or by its sums that it may have totals. `above` is the
 /// first field of the row before.
 pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
-    let is_label =
-        |text: &&str| words(text).next_back().is_some_and(|word| is_listed(word, LABELS));
+    let is_label = |text: &&str| words(text).next_back().is_some_and(|word| is_any(word, LABELS));
     // `Total Recall` needs more than its name.
-    let has_weak_label =
-        row.has_long_sums() && words(fields[0]).any(|word| is_listed(word, LABELS));
+    let has_weak_label = row.has_long_sums() && words(fields[0]).any(|word| is_any(word, LABELS));
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
     row.numbers > 0
@@ -69,9 +84,8 @@ pub(super) fn is_prose(text: &str) -> bool {
 
 /// True when a text that is alone in its row begins the notes. `above` is the field above it.
 pub(super) fn begins_notes(text: &str, above: &str, width: usize) -> bool {
-    let has_label = text.split_once(':').is_some_and(|(label, _)| is_listed(label, NOTE_LABELS))
-        || text.contains(char::is_numeric)
-            && words(text).take(2).any(|it| is_listed(it, NOTE_WORDS));
+    let has_label = text.split_once(':').is_some_and(|(label, _)| is_any(label, NOTE_LABELS))
+        || text.contains(char::is_numeric) && words(text).take(2).any(|it| is_any(it, NOTE_WORDS));
     let is_sentence = is_prose(text) || text.split_whitespace().count() > 2;
     let is_note = has_label
         || text.starts_with(['©', '#'])
@@ -247,7 +261,7 @@ impl Footer {
             && !file.options.accepts(remarks::TOTALS);
         // A number before the label is an id, which is easily the sum of the ids above it.
         let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
-        let has_label = label.iter().any(|word| is_listed(word, LABELS));
+        let has_label = label.iter().any(|word| is_any(word, LABELS));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
         if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());

@@ -194,6 +194,12 @@ fn number_repeated(names: &mut [String], stays: impl Fn(usize) -> bool) {
 /// True when a field has the text of a header's field, in any letter case. Joined files repeat
 /// their header, with its byte order mark.
 pub(super) fn repeats(field: &str, name: &str) -> bool {
+    // Each row is compared with the header, and most differ at once.
+    let initial = |text: &str| text.bytes().next().filter(u8::is_ascii_alphanumeric);
+    if initial(field).zip(initial(name)).is_some_and(|(a, b)| !a.eq_ignore_ascii_case(&b)) {
+        return false;
+    }
+
     let is_edge = |c: char| c == '"' || c.is_whitespace() || quire_text::is_invisible(c);
     let field = field.trim_matches(is_edge);
     let name = name.trim_matches(is_edge);

@@ -15,6 +15,7 @@ use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::data::files::plan::Options;
+use quire_base::sql::lexer::is_any;
 
 /// The form for days since 1900, as spreadsheets count them.
 pub(crate) const SPREADSHEET: &str = "spreadsheet";
@@ -31,6 +32,8 @@ const DETECTED: &str = "%Y-%m-%d|%Y/%m/%d|%Y.%m.%d|%d/%m/%Y|%m/%d/%Y|%d-%m-%Y|%m
                         %a %B %d %Y|%a %B %d %T %Z %Y|%H:%M";
 
 const CLOCKS: [&str; 5] = ["%I:%M:%S%.f %p", "%I:%M %p", "%H:%M:%S,%f", "%H:%M:%S%.f", "%H:%M"];
+const MONTHS: [&str; 12] =
+    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "Z"];
 
 /// `+05:30` or `+00`, and `+0530`.
@@ -247,17 +250,23 @@ pub(crate) fn detect<'a>(
     text: &'a str,
     options: &'a Options,
 ) -> impl Iterator<Item = &'static Form> {
+    // Tests that are much quicker than a parser's error.
     let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
+    let may_be_date = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
     let begins_with_digit = text.starts_with(|c: char| c.is_ascii_digit());
     let separator = text.chars().find(|c| !c.is_alphanumeric());
-    // Tests that are much quicker than a parser's error.
+    let mut words = text.split(|c: char| !c.is_ascii_alphabetic());
+    let has_month =
+        may_be_date && words.any(|it| it.get(..3).is_some_and(|it| is_any(it, &MONTHS)));
+    let may_be_date = may_be_date && (begins_with_digit || has_month);
     let may_fit = move |form: &&Form| {
         let begins_with_name = matches!(&form.text[..2], "%a" | "%B");
         let has_separator = form.text[2..].chars().next() == separator;
-        is_sized && has_separator && begins_with_name != begins_with_digit
+        has_separator
+            && begins_with_name != begins_with_digit
+            && (has_month || !form.text.contains('B'))
     };
-    let has_digits = text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
-    let forms = DETECTED_FORMS.iter().take_while(move |_| has_digits).filter(may_fit);
+    let forms = DETECTED_FORMS.iter().take_while(move |_| may_be_date).filter(may_fit);
     forms.filter(move |form| !is_version(form, text) && form.read(text, options).is_some())
 }
 

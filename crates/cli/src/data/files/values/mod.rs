@@ -32,11 +32,6 @@ pub(super) fn is_gap(word: &str) -> bool {
         && (is_null_marker(word) || is_any(word, &GAPS) || is_error_of_formula)
 }
 
-/// True when `list` has the word between its blanks, in any letter case.
-pub(super) fn is_listed(word: &str, list: &str) -> bool {
-    list.split(' ').any(|listed| listed.eq_ignore_ascii_case(word))
-}
-
 /// True for a number or a date. Few columns have such a name.
 pub(super) fn is_data(word: &str) -> bool {
     numbers::by_any_mark(word).is_some() || dates::is_date(word)

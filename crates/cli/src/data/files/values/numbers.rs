@@ -8,9 +8,13 @@ use serde::{Deserialize, Serialize};
 use quire_client::Value;
 
 /// What may stand before or after a number. A lone letter is missing, because of `12a` and `5k`.
-const UNITS: &str = "$ € £ ¥ ￥ ₹ ₽ ₩ ₺ ₪ ₫ ₴ ₦ ₱ ฿ US$ R$ A$ C$ kr kr. zł Kč Ft Rs Rs. AUD BRL CAD \
-                     CHF CNY CZK DKK EUR GBP HKD HUF INR JPY MXN NOK NZD PLN SEK SGD USD ZAR % ‰ ° \
-                     °C °F kg mg lb lbs oz km cm mm ml kW kWh";
+const UNITS: &[&str] = &[
+    "$", "€", "£", "¥", "￥", "₹", "₽", "₩", "₺", "₪", "₫", "₴", "₦", "₱", "฿", "US$", "R$", "A$",
+    "C$", "kr", "kr.", "zł", "Kč", "Ft", "Rs", "Rs.", "AUD", "BRL", "CAD", "CHF", "CNY", "CZK",
+    "DKK", "EUR", "GBP", "HKD", "HUF", "INR", "JPY", "MXN", "NOK", "NZD", "PLN", "SEK", "SGD",
+    "USD", "ZAR", "%", "‰", "°", "°C", "°F", "kg", "mg", "lb", "lbs", "oz", "km", "cm", "mm", "ml",
+    "kW", "kWh",
+];
 
 /// Units that count only after a blank.
 const LETTER_UNITS: [&str; 3] = ["g", "m", "l"];
@@ -186,7 +190,7 @@ impl<'a> Frame<'a> {
         let unit = match (bare(before), bare(after)) {
             ("", "") => "",
             ("", unit) if LETTER_UNITS.contains(&unit) && after.starts_with(GROUP_BLANKS) => unit,
-            (unit, "") | ("", unit) => UNITS.split(' ').find(|known| *known == unit)?,
+            (unit, "") | ("", unit) => UNITS.contains(&unit).then_some(unit)?,
             _ => return None,
         };
 
