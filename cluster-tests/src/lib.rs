@@ -846,8 +846,11 @@ fn find_program() -> Result<PathBuf> {
     {
         cargo.env_remove(name);
     }
+    // With an example, Cargo chooses the features of `cargo test --workspace`, and so builds nothing
+    // again.
     let built = cargo
-        .args(["build", "--quiet", "--workspace", "--all-features", "--bin", "quire"])
+        .env_remove("RUSTC_BOOTSTRAP")
+        .args(["build", "--quiet", "--workspace", "--bin=quire", "--example=failover_writer"])
         .args(["--profile", profile])
         .arg("--target-dir")
         .arg(target)

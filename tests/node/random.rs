@@ -1,6 +1,6 @@
 //! Runs random transactions, rewinds, leader changes, checkpoints, readers and power cuts on two
 //! members. Plain SQLite in memory runs the committed transactions for comparison. To repeat a
-//! failure: `QUIRE_SEED=n cargo test --test node random::`. `QUIRE_SEEDS=n` runs the first n seeds.
+//! failure: `QUIRE_SEED=n cargo test --workspace --test node random::`. `QUIRE_SEEDS=n` runs the first n seeds.
 
 mod differential;
 
@@ -256,7 +256,7 @@ fn plain(model: &rusqlite::Connection, sql: &str) -> Vec<Vec<String>> {
 }
 
 fn run_seed(seed: u64) {
-    println!("QUIRE_SEED={seed} cargo test --test node random::");
+    println!("QUIRE_SEED={seed} cargo test --workspace --test node random::");
     let mut world = World::new(seed);
     for table in 0..4 {
         let sql = format!("CREATE TABLE t{table}(id INTEGER PRIMARY KEY, a, b UNIQUE)");

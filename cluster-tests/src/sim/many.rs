@@ -80,7 +80,7 @@ impl Many<'_> {
         let seconds = self.seconds;
         let bug = self.bug.map(|bug| format!(" --bug {bug}")).unwrap_or_default();
         Err(format!(
-            "seed {seed} ended with {}\n{said}{errors}\nagain: cargo run -p cluster-tests -- sim \
+            "seed {seed} ended with {}\n{said}{errors}\nagain: target/debug/cluster-tests sim \
              --seed {seed} --seconds {seconds}{bug}",
             output.status
         ))

@@ -26,7 +26,7 @@ fn play(seed: u64, flags: &str) -> Result<Report> {
         [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
     ensure!(
         output.status.success(),
-        "{}: {said}{errors}again: cargo run -p cluster-tests -- {arguments} --print",
+        "{}: {said}{errors}again: target/debug/cluster-tests {arguments} --print",
         output.status
     );
     Ok(serde_json::from_str(&said)?)

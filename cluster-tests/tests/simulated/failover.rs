@@ -50,7 +50,7 @@ fn play_one(case: Case, seed: usize) -> Result<()> {
     println!("{arguments}: {}", said.trim_end());
     ensure!(
         output.status.success(),
-        "{}: {said}{errors}again: cargo run -p cluster-tests -- {arguments} --print",
+        "{}: {said}{errors}again: target/debug/cluster-tests {arguments} --print",
         output.status
     );
     Ok(())

@@ -40,7 +40,7 @@ fn no_answer_shows_what_a_quorum_does_not_hold() -> Result<()> {
             return Ok(());
         }
         if let Some(wrong) = play(part, None)? {
-            bail!("{wrong}again: cargo run -p cluster-tests -- moments --part {part} --print");
+            bail!("{wrong}again: target/debug/cluster-tests moments --part {part} --print");
         }
     };
     std::thread::scope(|scope| {

@@ -318,7 +318,7 @@ fn shrink(mut script: Vec<Step>, mut found: Difference) -> (Vec<Step>, Differenc
 }
 
 fn explain(seed: u64, script: &[Step], found: &Difference) -> String {
-    let mut text = format!("QUIRE_SEED={seed} cargo test --test node random::\n");
+    let mut text = format!("QUIRE_SEED={seed} cargo test --workspace --test node random::\n");
     for Step { session, sql, params, is_query, is_prepared } in script {
         let how = if *is_query { "query" } else { "exec" };
         let prepared = if *is_prepared { ", prepared first" } else { "" };

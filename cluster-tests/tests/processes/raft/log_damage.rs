@@ -258,7 +258,7 @@ async fn a_lone_node_goes_on_without_its_end_when_it_is_told_to() -> Result<()> 
 }
 
 /// Runs a few random scenarios that damage the files of stopped nodes.
-/// `cargo run -p cluster-tests -- soak` runs many more.
+/// `target/debug/cluster-tests soak` runs many more.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn files_that_were_hurt_cost_no_acknowledged_row() -> Result<()> {

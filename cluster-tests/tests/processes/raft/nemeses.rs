@@ -1,11 +1,11 @@
 //! Runs a workload on real processes for some seconds under each nemesis. A nemesis is a kind of
 //! fault that the test injects, such as killing nodes or cutting links. Each run checks that no
 //! acknowledged write is lost, that transactions are strictly serializable, that replicas are
-//! equal, and that writes succeed again after the fault. `cargo run -p cluster-tests -- soak` makes
+//! equal, and that writes succeed again after the fault. `target/debug/cluster-tests soak` makes
 //! longer runs.
 //!
 //! To choose a single run:
-//! `CHAOS_RUN=bank,pause,3,7,60 cargo test -p cluster-tests --test processes -- --ignored manual_plan`.
+//! `CHAOS_RUN=bank,pause,3,7,60 cargo test --workspace --test processes -- --ignored manual_plan`.
 //! The values are the workload, the nemesis, the number of nodes, the seed and the seconds.
 
 use std::time::Duration;
