@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} reports a member with a SQLite that lacks an option. Run `quire health`."
 
+      - alert: QuireMemberOutdated
+        expr: quire_concerns{kind="release"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a member whose release is too old. Run `quire health`."
+
       - alert: QuireCopyUnconfirmed
         expr: max by (job, namespace, cluster) (quire_concerns{kind="copied"}) == 1
         for: 5m

@@ -38,7 +38,6 @@ const (
 	codeAuth             = 23
 	codeRequestForgotten = 1101
 	codeNotLeader        = 10250
-	codeLeadershipLostV1 = 10506 // Earlier builds send this for codeLeadershipLost.
 	codeTransactionEnded = 10753
 	codeLeadershipLost   = 10762
 )
@@ -80,7 +79,7 @@ func codeOf(err error) int {
 // isUnanswered reports whether a sent request may have been executed despite the error.
 func isUnanswered(err error) bool {
 	code := codeOf(err)
-	return code == -1 || code == codeLeadershipLost || code == codeLeadershipLostV1
+	return code == -1 || code == codeLeadershipLost
 }
 
 // needsNewSocket reports whether the socket is broken, or its node has closed the database.

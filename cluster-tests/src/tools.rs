@@ -82,12 +82,6 @@ pub fn last_releases_clients() -> Result<PathBuf> {
     Ok(clients)
 }
 
-/// Returns the `quire` program of 0.15, for tests that are started by hand. No tier builds it.
-pub fn release_0_15() -> Result<PathBuf> {
-    let named = std::env::var_os("QUIRE_TEST_EARLIER");
-    Ok(named.context("set QUIRE_TEST_EARLIER to the program of Quire 0.15")?.into())
-}
-
 /// Builds the program of `clients/go` once.
 pub fn go_clients() -> Result<&'static Path> {
     static BUILT: OnceLock<Result<PathBuf>> = OnceLock::new();

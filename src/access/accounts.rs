@@ -9,7 +9,6 @@ use hex::FromHex as _;
 use serde::{Deserialize, Serialize};
 
 use crate::member::Failure;
-use crate::member::Release;
 use crate::sqlite::BatchStatement;
 use quire_base::Permission;
 
@@ -161,11 +160,6 @@ impl Access {
 
     /// Adds users and tokens. A user that exists gets the password and the roles of `accounts`.
     pub(crate) async fn import_accounts(&self, accounts: &Accounts) -> Result<(), Failure> {
-        if accounts.turns_access_on() {
-            self.member.check_release(Release::V0_14, "check no user").await?;
-        }
-        let places: Vec<_> = accounts.users.iter().flat_map(|user| user.roles.keys()).collect();
-        self.check_sets_known(places).await?;
         self.change(|rules| {
             let statements = accounts.statements()?;
             accounts.check_against(rules, rows_max(&self.member))?;

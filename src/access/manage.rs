@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::member::Release;
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
 use crate::tls::Secret;
@@ -204,21 +203,8 @@ impl Access {
         Ok(())
     }
 
-    /// Fails if one of the roles `on` these places is for a set, and a member would ignore it.
-    pub(super) async fn check_sets_known<'a>(
-        &self,
-        on: impl IntoIterator<Item = &'a String>,
-    ) -> Result<(), Failure> {
-        let has_set = on.into_iter().any(|on| on != ALL && on.contains('*'));
-        if has_set {
-            self.member.check_release(Release::V0_16, "ignore a role on a set").await?;
-        }
-        Ok(())
-    }
-
     /// Turns access control on or off. If the cluster had no admin, returns the token of a new one.
     pub(crate) async fn turn(&self, is_on: bool) -> Result<Option<String>, Failure> {
-        self.member.check_release(Release::V0_14, "check no user").await?;
         let mut token = None;
         self.change(|rules| {
             let mut statements = vec![set_access(if is_on { "users" } else { "open" })];
@@ -239,9 +225,6 @@ impl Access {
         expected: Expected,
     ) -> Result<(), Failure> {
         check_user_name(name)?;
-        if let Some(roles) = &change.roles {
-            self.check_sets_known(roles.keys()).await?;
-        }
         let mut statements =
             vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
         if change.remove_password {

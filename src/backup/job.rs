@@ -38,13 +38,10 @@ const LISTINGS_MAX: usize = 4;
 pub(super) enum Job {
     Probe {
         destination: String,
-        /// The number of a [`Witness`] that the member must find, instead of the usual test. A
-        /// member of 0.15 ignores it.
+        /// The number of a [`Witness`] that the member must find, instead of the usual test.
         witness: Option<u64>,
     },
-    /// An earlier build refuses this name, so the leader asks another member. That build would
-    /// remove the backups of other clusters.
-    #[serde(rename = "own_backup", alias = "backup")]
+    #[serde(rename = "own_backup")]
     Backup {
         database: String,
         destination: String,
@@ -52,8 +49,7 @@ pub(super) enum Job {
         /// A database is skipped if this schedule has a sound backup of it that is younger than
         /// this. A repeated job sets it, so that its extra backups do not push older ones out.
         recent_ms: u64,
-        /// The interval of the schedule. A leader of 0.15 does not send it.
-        #[serde(default)]
+        /// The interval of the schedule.
         every_ms: u64,
         /// Databases of a set that have their own schedule at this destination, after a renaming.
         #[serde(default)]
@@ -104,7 +100,7 @@ async fn carry_out(member: &Member, job: Job) -> Result<()> {
             member.check_level(Freshness::default()).await?;
 
             let set = DatabaseSet::parse(&database)?;
-            let skips_unchanged = every_ms > 0 && set.as_ref().is_some_and(|set| !set.is_all());
+            let skips_unchanged = set.as_ref().is_some_and(|set| !set.is_all());
             let window = Duration::from_millis(every_ms.saturating_mul(keep));
             let run = Run {
                 set,

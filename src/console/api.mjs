@@ -34,8 +34,6 @@ const ATTEMPT_MS = 40_000;
 
 const PROXY_LOGIN = "A proxy has refused the request. Reload the page to sign in there again.";
 
-export const OLD_LEADER = "The leader seems to run an earlier release. This page works once it is upgraded.";
-
 export const token = {
   get: () => sessionStorage.getItem("token") ?? "",
   /** @param {string} text */
@@ -82,8 +80,7 @@ export async function call(path, options = {}) {
     const wantsLogin = response.type === "opaqueredirect" || [401, 403].includes(response.status);
     throw new Error(wantsLogin ? PROXY_LOGIN : `status ${response.status}`);
   }
-  const isNotUnderstood = body.code === "NO_ROUTE" || body.message.startsWith("the JSON is wrong: unknown field");
-  throw new Problem(response.status, isNotUnderstood ? { ...body, message: `${body.message}\n${OLD_LEADER}` } : body);
+  throw new Problem(response.status, body);
 }
 
 /** @typedef {(this: unknown, key: string, value: unknown, context?: { source: string }) => unknown} Reviver */

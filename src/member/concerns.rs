@@ -23,6 +23,8 @@ pub(crate) enum Concern {
     Certificates,
     /// The SQLite of a member lacks an option.
     Build,
+    /// A member runs a release that is too old.
+    Release,
     /// A member does not answer the leader.
     Members,
     /// The disk of another member is stalled.
@@ -30,7 +32,7 @@ pub(crate) enum Concern {
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 9] = [
+    pub(crate) const ALL: [Concern; 10] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
@@ -38,6 +40,7 @@ impl Concern {
         Concern::Copied,
         Concern::Certificates,
         Concern::Build,
+        Concern::Release,
         Concern::Members,
         Concern::MemberDisks,
     ];
@@ -52,6 +55,7 @@ impl Concern {
             Concern::Copied => "copied",
             Concern::Certificates => "certificates",
             Concern::Build => "build",
+            Concern::Release => "release",
             Concern::Members => "members",
             Concern::MemberDisks => "member_disks",
         }

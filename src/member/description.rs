@@ -19,7 +19,7 @@ pub struct Description {
     pub failure_domain: u64,
     /// Weight for the choice of voters. Lower weights are preferred.
     pub weight: u64,
-    /// For a member before 0.18: the earliest release that describes itself like this.
+    /// [`Release::OLDEST`] if the member reports none.
     pub(crate) release: Release,
 }
 
@@ -29,9 +29,8 @@ const MAY_LEAD: u8 = 2;
 const LETS_IN: u8 = 4;
 const IS_COPY: u8 = 64;
 
-/// Members up to 0.17 send no release, and judge the others by these bits.
-const SINCE_0_14: u8 = 8 | 16;
-const SINCE_0_16: u8 = 32;
+/// Without these bits, a member of 0.17 takes this one for an older release.
+const SINCE_0_16: u8 = 8 | 16 | 32;
 
 impl Description {
     pub(crate) fn encode(self) -> Bytes {
@@ -44,7 +43,7 @@ impl Description {
         let bits: u8 = bits.iter().filter(|(set, _)| *set).map(|(_, bit)| bit).sum();
 
         let mut out = BytesMut::new();
-        out.put_u8(bits | SINCE_0_14 | SINCE_0_16);
+        out.put_u8(bits | SINCE_0_16);
         out.put_u64_le(self.failure_domain);
         out.put_u64_le(self.weight);
         out.put_u32_le(self.release.major);
@@ -64,14 +63,10 @@ impl Description {
             is_copy: has(IS_COPY),
             failure_domain: reader.u64()?,
             weight: reader.u64()?,
-            release: if !reader.is_empty() {
-                Release { major: reader.u32()?, minor: reader.u32()? }
-            } else if has(SINCE_0_16) {
-                Release::V0_16
-            } else if has(SINCE_0_14) {
-                Release::V0_14
+            release: if reader.is_empty() {
+                Release::OLDEST
             } else {
-                Release::V0_1
+                Release { major: reader.u32()?, minor: reader.u32()? }
             },
         })
     }
@@ -109,10 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_without_a_release_is_judged_by_its_bits() {
-        for (bits, release) in [(7, Release::V0_1), (31, Release::V0_14), (63, Release::V0_16)] {
-            let described = Description::decode(&[&[bits], &BYTES[1..17]].concat());
-            assert_eq!(described.map(|it| it.release), Ok(release));
-        }
+    fn a_member_of_0_17_reports_no_release() {
+        assert_eq!(Description::decode(&BYTES[..17]).map(|it| it.release), Ok(Release::OLDEST));
     }
 }

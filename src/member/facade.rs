@@ -37,7 +37,7 @@ use quire_config::Config;
 use quire_store::log::Log;
 use quire_store::pages::{Catalog, PageNo, Store};
 
-pub struct MemberParts {
+pub(crate) struct MemberParts {
     pub id: NodeId,
     pub env: Env,
     pub core: Core,
@@ -80,15 +80,7 @@ pub struct Member {
 impl Member {
     /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
     /// leadership for reads runs on the clients' runtime.
-    pub fn start(parts: MemberParts) -> Arc<Member> {
-        Member::start_with(parts, Config::default(), DiskWatch::default())
-    }
-
-    pub(crate) fn start_with(
-        parts: MemberParts,
-        config: Config,
-        disk_watch: DiskWatch,
-    ) -> Arc<Member> {
+    pub(crate) fn start(parts: MemberParts, config: Config, disk_watch: DiskWatch) -> Arc<Member> {
         let MemberParts { id, env, core, log, network, catalog, options, memory, .. } = parts;
         let (metrics, concerns) = (Metrics::default(), Concerns::default());
         let syncs = metrics.log_fsync_duration_seconds.clone();
@@ -283,7 +275,8 @@ macro_rules! delegate {
 
 impl Member {
     delegate! { shared:
-        pub(crate) async fn releases(&self, limit: Duration) -> Vec<(NodeId, Option<Release>)>;
+        pub(crate) async fn releases(&self) -> Vec<(NodeId, Option<Release>)>;
+        #[expect(dead_code, reason = "no stored form of this release needs it")]
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
         pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description>;
         pub(crate) async fn progress(&self) -> Option<Progress>;

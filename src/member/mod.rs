@@ -8,7 +8,7 @@
 //! | `failure`, `options`, `concerns`, `description`, `archiving` | plain values |
 //! | `disk_watch` | notices that the disk hangs |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
-//! | `releases` | finds members that run an older release |
+//! | `releases` | the releases of the other members |
 //! | `disk_inquiry` | asks another member if its disk works |
 //! | `executor` | limits on the threads that statements use |
 //! | `leader` | gain, loss and handover of leadership; the task that appends deltas to the log |
@@ -56,6 +56,7 @@ pub use session::Session;
 pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};
 pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
+pub(crate) use description::Description;
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use health::diagnosis;
 pub(crate) use leader::STAMP_LEAD_MAX_MS;

@@ -207,11 +207,6 @@ impl Session {
         self.is_gate = true;
     }
 
-    /// Charges the client's memory to `account` from now on.
-    pub fn set_account(&mut self, account: Arc<Account>) {
-        self.account = account;
-    }
-
     /// Sets the permission for all later statements. A session with `Read` never gets the write
     /// slot. If it has the slot, its transaction is rolled back.
     pub fn set_permission(&mut self, permission: Permission) {

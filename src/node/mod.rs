@@ -19,6 +19,7 @@ mod gate;
 pub(crate) mod hosted;
 mod in_process;
 mod memory_limit;
+mod outdated;
 pub(crate) mod recovery;
 pub(crate) mod security;
 pub(crate) mod startup;
@@ -260,6 +261,7 @@ impl Node {
             moves::check_copy_has_address(&disk, &config, &stored, &listener, names).await?;
         }
         strangers::check(&disk, &config, &stored, &dialer).await?;
+        outdated::check(&disk, &stored, &dialer).await?;
         let log = log_repair::open_log(
             &mut listener,
             tls.as_deref(),
@@ -302,6 +304,7 @@ impl Node {
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
         moves::settle(&*disk)?;
+        outdated::record_start(&*disk)?;
         let identity = Identity::new(stored.id, stored.cluster_id());
         if !config.known_addresses().is_empty() {
             identity.other_clusters().seek(Sought::NotFound);
@@ -371,7 +374,7 @@ impl Node {
             lease: lease.clone(),
             clients: clients.clone().unwrap_or_else(Handle::current),
         };
-        let member = Member::start_with(parts, config.clone(), disk_watch);
+        let member = Member::start(parts, config.clone(), disk_watch);
         let running = Running { member: Some(member.clone()), threads: None };
         // Only after `running` exists: it stops the threads if this start is cancelled or fails.
         // Consensus reports no members before it runs, so they come from the applied state.
@@ -472,6 +475,7 @@ impl Node {
         tasks.push(tokio::spawn(ended::listen(hooks.clone(), member.clone())));
         let telling = ended::tell(hooks.clone(), stored.id, dialer.clone(), stopping.subscribe());
         tasks.push(tokio::spawn(telling));
+        tasks.push(tokio::spawn(outdated::keep(member.clone(), identity.clone(), dialer.clone())));
         let address = config.address.clone();
         // A host has no list that could lead it to a later member of a recovered cluster.
         let replaced = if is_hosted { Vec::new() } else { stored.replaced_clusters() };

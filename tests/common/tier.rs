@@ -11,7 +11,7 @@ pub fn size<T>(quick: T, full: T, soak: T) -> T {
     }
 }
 
-/// True for the runs that are too long for any tier. `QUIRE_LONG` is the earlier name.
+/// True for the runs that are too long for any tier.
 pub fn is_soak() -> bool {
-    ["QUIRE_TEST_SOAK", "QUIRE_LONG"].iter().any(|name| std::env::var_os(name).is_some())
+    std::env::var_os("QUIRE_TEST_SOAK").is_some()
 }

@@ -38,8 +38,6 @@ class Run:
 
     # If set, the run must begin with BEGIN IMMEDIATE. Then it cannot conflict.
     takes_slot: bool
-    # Set for a run of `retrying`, and not for one of `concurrently`.
-    is_decorated: bool
     # The run sets this. An error after the commit, such as a hook's, must not repeat the work.
     is_committed: Callable[[], bool] = lambda: False
     # The run sets this if its function has committed a part of its work.
@@ -86,29 +84,24 @@ def note_error(error: BaseException) -> None:
         run.conflict = error
 
 
-def _check_outer(outer: Run | None, is_decorated: bool) -> None:
+def _check_outer(outer: Run | None) -> None:
     """Refuses a transaction that would commit again at each repeat of an outer one."""
-    if outer is None or outer.is_committed():
-        return
-    # Programs may nest two calls of `concurrently`, because an earlier release has allowed that.
-    if is_decorated or outer.is_decorated:
+    if outer is not None and not outer.is_committed():
         raise RuntimeError(
             "a transaction cannot begin within a repeated one of another database or source, "
             "or of another task, because it would commit at each run: call it after the outer one has committed"
         )
 
 
-def repeat(
-    transaction: Callable[[Run], T], *, is_decorated: bool = False, is_repeatable: bool = True
-) -> T:
+def repeat(transaction: Callable[[Run], T], *, is_repeatable: bool = True) -> T:
     """Calls `transaction` until it meets no conflict, at most `RUNS_MAX` times.
 
     `transaction` must roll back before it raises an error. If its function is not repeatable, it
     takes the slot at once, and only a BEGIN that has failed is tried again.
     """
-    _check_outer(_get_current(), is_decorated)
+    _check_outer(_get_current())
     outer = _current.run
-    series = _Series(is_decorated, is_repeatable)
+    series = _Series(is_repeatable)
     while True:
         run = _current.run = series.begin_run()
         try:
@@ -126,8 +119,8 @@ async def repeat_async(transaction: Callable[[Run], Awaitable[T]], *, is_repeata
     # Programs without an event loop should not pay for this import.
     import asyncio
 
-    _check_outer(_get_current(), is_decorated=True)
-    series = _Series(is_decorated=True, is_repeatable=is_repeatable)
+    _check_outer(_get_current())
+    series = _Series(is_repeatable)
     while True:
         run = series.begin_run()
         outer = _current_async.set(run)
@@ -145,14 +138,13 @@ async def repeat_async(transaction: Callable[[Run], Awaitable[T]], *, is_repeata
 class _Series:
     """The runs of one transaction."""
 
-    is_decorated: bool
     is_repeatable: bool
     runs: int = 0
 
     def begin_run(self) -> Run:
         takes_slot = self.runs >= _CONCURRENT_RUNS_MAX or not self.is_repeatable
         self.runs += 1
-        return Run(takes_slot, self.is_decorated)
+        return Run(takes_slot)
 
     def goes_on_after(self, run: Run, error: Exception) -> bool:
         """Returns true if another run follows. Otherwise it may add the reason to the error."""

@@ -82,7 +82,7 @@ def retrying(source: "_Source | AsyncSource") -> Callable[[Callable[Concatenate[
             run_once = functools.partial(_run_once, source, work)
             call = functools.partial(function, *arguments, **keywords)
             is_repeatable = repeatable.is_repeatable(call, _ORM)
-            return retry.repeat(run_once, is_decorated=True, is_repeatable=is_repeatable)
+            return retry.repeat(run_once, is_repeatable=is_repeatable)
 
         return wrapper
 

@@ -48,6 +48,15 @@ class Concurrent(NodeTest):
         self.assertRaises(quire.TransactionRolledBack, self.connect().concurrently, work)
         self.assertEqual(self.query("SELECT n FROM t"), [(0,)])
 
+    def test_a_call_within_another_is_refused(self):
+        """The inner transaction would commit at each run of the outer one."""
+
+        def work(_):
+            self.other.concurrently(lambda inner: inner.execute(INSERT, [1]))
+
+        self.assertRaisesRegex(RuntimeError, "at each run", self.connect().concurrently, work)
+        self.assertEqual(self.query("SELECT n FROM t"), [])
+
     def test_a_failed_commit_fails_again_after_a_query(self):
         shop = self.connect(isolation_level="CONCURRENT")
         shop.execute(INSERT, [1])

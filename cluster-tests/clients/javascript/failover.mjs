@@ -171,18 +171,6 @@ async function unknown() {
   assert.equal(await count(), 0);
 }
 
-/** One of the two leaders ignores the ids of a follower. */
-async function older() {
-  const all = Object.entries(writers(await prepare()));
-  await ask("hold the answers");
-  const refused = all.map(([tag, write]) => isUnknown(write(tag)));
-  await until(async () => (await count()) === all.length);
-  await ask("kill the leader");
-  await Promise.all(refused);
-  await ask("choose the nodes");
-  assert.deepEqual(await rows("SELECT count(*), count(DISTINCT tag) FROM t"), [[all.length, all.length]]);
-}
-
 async function unnoticed() {
   const clients = await prepare();
   const [http] = clients;
@@ -373,7 +361,6 @@ async function outlast() {
 const SCENARIOS = {
   broken: () => loseAnswers("break the connection"),
   killed: () => loseAnswers("kill the leader"),
-  older,
   writers: outlast,
   unknown,
   unnoticed,

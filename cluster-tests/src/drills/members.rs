@@ -1,6 +1,5 @@
 //! Drills in which members stop, move, come and go.
 
-use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
@@ -191,38 +190,4 @@ pub async fn removed_returns() -> Result<()> {
     drill.wait_for_writes().await?;
     drill.cluster.stop(3)?;
     drill.finish().await
-}
-
-/// Returns `$QUIRE_TEST_EARLIER`, or builds Quire 0.1 from the repository's history.
-fn earlier_program() -> Result<PathBuf> {
-    const BUILD: &str = "mkdir -p target/earlier && git archive 30eaa2b | tar -xC target/earlier \
-                         && cd target/earlier && cargo build --release --target-dir target";
-    if let Some(program) = std::env::var_os("QUIRE_TEST_EARLIER") {
-        return Ok(program.into());
-    }
-    let root = PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    let built = Command::new("sh").args(["-c", BUILD]).current_dir(&root).output()?;
-    ensure!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
-    Ok(root.join("target/earlier/target/release/quire"))
-}
-
-/// Upgrades a cluster from an earlier release of Quire, node by node. The schema gate is on.
-pub async fn earlier_version() -> Result<()> {
-    let earlier = earlier_program()?;
-    let schema = tempfile::tempdir()?;
-    std::fs::write(schema.path().join("0001_words.sql"), "CREATE TABLE words(word)")?;
-    let options = Options::new(3).set("schema.dir", &schema.path().display().to_string());
-    let mut drill = Drill::start_with(Options { program: Some(earlier), ..options }).await?;
-    drill.cluster.upgrade();
-    for id in [3, 2, 1] {
-        ensure!(drill.cluster.stop(id)? == Some(0));
-        drill.cluster.restart(id)?;
-        drill.prints(id, "health", 0, "ok").await?;
-        drill.cluster.wait_for_roles("VVV").await?;
-        drill.wait_for_writes().await?;
-    }
-    let mut gate = drill.cluster.raw("main").await?;
-    ensure!(gate.integer("SELECT count(*) FROM quire_nodes").await? == 3);
-    drill.finish().await?;
-    drill.never_logged(FORGETFUL)
 }

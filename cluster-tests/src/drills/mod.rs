@@ -66,7 +66,6 @@ drills! { size:
     "half-joined" => members::half_joined(),
     "never-started" => members::never_started(),
     "removed-returns" => members::removed_returns(),
-    "earlier-version" => members::earlier_version(),
     "founder-emptied" => data::founder_emptied(),
     "directory-copied" => data::copied(),
     "directory-restored" => data::restored(),

@@ -8,6 +8,7 @@ pub mod image;
 pub mod kubernetes;
 pub mod moves;
 pub mod operating;
+pub mod outdated;
 pub mod recover;
 pub mod start;
 pub mod strangers;

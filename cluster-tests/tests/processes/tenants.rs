@@ -8,7 +8,6 @@ mod lists;
 mod members;
 mod migrations;
 mod roles;
-mod upgrade;
 
 use std::process::Output;
 

@@ -43,7 +43,5 @@ mod threads;
 
 pub use file::{BackupReader, is_sound, write, write_to};
 pub use format::{Header, MAGIC};
-/// The name of [`listing`] in earlier releases.
-pub use listing as archive;
 pub use place::{Place, PlaceError};
 pub use threads::blocking;

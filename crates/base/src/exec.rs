@@ -25,14 +25,6 @@ pub fn spawn<T: Send + 'static>(
     tokio::spawn(task)
 }
 
-/// Like [`spawn`], on another runtime.
-pub fn spawn_on<T: Send + 'static>(
-    runtime: &tokio::runtime::Handle,
-    task: impl Future<Output = T> + Send + 'static,
-) -> tokio::task::JoinHandle<T> {
-    runtime.spawn(task)
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Executor {
     /// Production: a thread for each lane, a pool for blocking work.

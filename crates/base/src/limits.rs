@@ -512,9 +512,6 @@ pub const STREAMS_MAX: usize = 1000;
 /// Time after which an unused Hrana stream ends.
 pub const STREAM_IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// Limit of the requests in one Hrana pipeline.
-pub const PIPELINE_REQUESTS_MAX: usize = 1000;
-
 /// Time without a leader after which a member no longer trusts its copy of the users.
 pub const RULES_AGE_MAX: Duration = Duration::from_secs(60);
 

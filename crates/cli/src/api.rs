@@ -93,7 +93,7 @@ pub(crate) struct Refused {
     message: String,
 }
 
-/// Returns `None` for a request that the cluster has refused, as an earlier version does. Any other
+/// Returns `None` for a request that the cluster has refused, as for lack of a role. Any other
 /// error stays one: a check must not pass because an election was under way, or a member has failed.
 pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
     let is_refusal = |refused: &Refused| refused.status.is_client_error();

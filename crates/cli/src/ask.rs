@@ -30,9 +30,6 @@ pub struct ListedMember {
     pub address: String,
 }
 
-/// Name of [`ListedMember`] in version 0.1.
-pub use ListedMember as Member;
-
 /// Waits for the first lookup of `address`. Call it before a short time limit begins: a slow name
 /// server must not make a healthy member look frozen.
 pub(crate) async fn learn_name(address: &str) {

@@ -71,10 +71,6 @@ impl fmt::Display for Outcome {
 }
 
 impl Outcome {
-    /// Name of [`Outcome::KnowsNoLeader`] in version 0.1.
-    #[allow(non_upper_case_globals)]
-    pub const KnowsNone: Outcome = Outcome::KnowsNoLeader;
-
     /// Returns whether the server answered, so that an error can say how many voters are reachable.
     /// A refused request counts as an answer, a refused connection does not.
     pub(super) fn voice(&self) -> Reachability {

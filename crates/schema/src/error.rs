@@ -274,12 +274,6 @@ impl Error {
         Error::Context { what: what.into(), cause: Box::new(self) }
     }
 
-    /// Name of [`Error::context`] in Quire 0.1.
-    #[deprecated(note = "use `context`")]
-    pub fn within(self, what: impl Into<String>) -> Error {
-        self.context(what)
-    }
-
     /// Returns the innermost error, without the wrappers `Context`, `Rollback` and `Retries`.
     pub fn root(&self) -> &Error {
         match self {

@@ -184,8 +184,7 @@ impl ForeignKeys {
             if has_rows(tx, &child).await? {
                 return Err(DatabaseError::refused(format!(
                     "this could delete or change rows of {child}, because the server cannot \
-                     switch foreign keys off in a migration: first upgrade all nodes to Quire \
-                     0.15 or later"
+                     switch foreign keys off in a migration"
                 )));
             }
         }

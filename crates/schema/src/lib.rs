@@ -94,7 +94,7 @@ pub use builder::{
 #[cfg(feature = "local")]
 pub use database::local::Local;
 pub use database::query::{config, count, set_config};
-pub use database::retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Retries, Sleeper};
+pub use database::retry::{RETRIES_MAX, RETRY_DELAY, RealSleeper, Sleeper};
 pub use database::transaction::Work;
 pub use database::{Answer, Database, Pieces, Replicated, Tx};
 pub use embedded::Migrations;

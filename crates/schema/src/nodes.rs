@@ -23,10 +23,6 @@ use quire_client::{SchemaNode, Value, params};
 /// the table `quire_config` overrides this default.
 pub const OFFLINE_THRESHOLD: Duration = Duration::from_secs(30);
 
-/// Time without a heartbeat after which a row of Quire 0.1's table `services` is offline.
-#[deprecated(note = "the gate does not use the table `services`")]
-pub const SERVICES_OFFLINE_THRESHOLD: Duration = Duration::from_secs(120);
-
 /// Start of an UPDATE for which a node ends no other transaction.
 #[doc(hidden)]
 pub const BACKGROUND_UPDATE: &str = "UPDATE /* in the background */";
@@ -284,18 +280,7 @@ pub fn name_of_member(id: u64) -> String {
 
 /// Returns the time without a heartbeat after which a node is offline.
 pub async fn offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
-    threshold(tx, OFFLINE_KEY, OFFLINE_THRESHOLD).await
-}
-
-/// Returns the time without a heartbeat after which a service is offline.
-#[deprecated(note = "read the key `discovery.offline_threshold` with `config`")]
-#[allow(deprecated)]
-pub async fn services_offline_threshold(tx: &mut dyn Tx) -> Result<Duration, Error> {
-    threshold(tx, "discovery.offline_threshold", SERVICES_OFFLINE_THRESHOLD).await
-}
-
-async fn threshold(tx: &mut dyn Tx, key: &str, default: Duration) -> Result<Duration, Error> {
-    let Some(text) = config(tx, key).await? else { return Ok(default) };
-    let wrong = |_| Error::other(format!("{key} is \"{text}\", not a number of seconds"));
+    let Some(text) = config(tx, OFFLINE_KEY).await? else { return Ok(OFFLINE_THRESHOLD) };
+    let wrong = |_| Error::other(format!("{OFFLINE_KEY} is \"{text}\", not a number of seconds"));
     text.parse().map(Duration::from_secs).map_err(wrong)
 }

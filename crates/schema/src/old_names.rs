@@ -1,16 +1,11 @@
 //! Databases of Quire 0.1, in which the gate's tables do not have the prefix `quire_`.
 //!
-//! Nodes of Quire 0.1 may still run on such a database. So a newer node does not rename the tables
-//! at once, but replaces the new names by the old names in its statements. The node also adds its
-//! id to the table `quire_renaming`, to record that it knows the new names. The last upgraded node
-//! renames the tables.
+//! The first node that passes the gate renames the tables. But a database *keeps* the old names if
+//! its updates use them, or if the application has a table with one of the new names. The gate then
+//! replaces the new names by the old ones in its statements.
 //!
-//! A database *keeps* the old names if its updates use them, or if the application has a table with
-//! one of the new names. A trigger then discards each row for `quire_renaming`. So nodes of Quire
-//! 0.14 do not rename the tables either.
-//!
-//! *Invariant*: the tables are renamed only when every node has recorded that it knows the new
-//! names.
+//! *Invariant*: a database that keeps the old names has a trigger that discards each row for
+//! `quire_renaming`. A node of 0.17 would rename the tables once that lists all nodes.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -64,17 +59,6 @@ pub(super) async fn taken(tx: &mut dyn Tx) -> Result<Vec<String>, Error> {
     Ok(names)
 }
 
-/// Gives the gate's tables their old names.
-pub(super) async fn remove_prefix(tx: &mut dyn Tx) -> Result<(), Error> {
-    tables::drop_nodes_view(tx).await?;
-    for name in GATE {
-        if has_table(tx, &format!("quire_{name}")).await? {
-            tx.execute(&format!("ALTER TABLE quire_{name} RENAME TO {name}"), params![]).await?;
-        }
-    }
-    Ok(())
-}
-
 /// Returns a transaction in which statements can use the new table names, even in a database of
 /// Quire 0.1. [`Cluster`](super::Cluster) does this for its own transactions.
 ///
@@ -89,25 +73,11 @@ pub async fn with_present_names<'t>(mut tx: Box<dyn Tx + 't>) -> Result<Box<dyn 
     Ok(Box::new(Translated { tx, taken }))
 }
 
-/// Records that a node knows the new table names. Returns true when all nodes do.
-pub(super) async fn note_node(
-    tx: &mut dyn Tx,
-    id: Option<u64>,
-    address: &str,
-) -> Result<bool, Error> {
-    tx.execute(RENAMING, params![]).await?;
-    let sql = "INSERT OR IGNORE INTO quire_renaming SELECT ?1 WHERE ?1 IS NOT NULL \
-               UNION SELECT id FROM nodes WHERE ?1 IS NULL AND address IN (?2, '0.0.0.0')";
-    tx.execute(sql, params![id.map(u64::cast_signed), address]).await?;
-    let sql = "SELECT count(*) FROM nodes WHERE pending = 0 AND id NOT IN quire_renaming";
-    Ok(count(tx, sql, params![]).await? == 0)
-}
-
 /// Renames the gate's tables, and drops the tables of Quire 0.1 that the gate no longer uses. An
 /// application may still use such a table. So the table stays if it has rows, or if an applied
 /// update of the application mentions it (`is_named`).
 pub(super) async fn rename(tx: &mut dyn Tx, is_named: impl Fn(&str) -> bool) -> Result<(), Error> {
-    tx.execute("DROP TABLE quire_renaming", params![]).await?;
+    tx.execute("DROP TABLE IF EXISTS quire_renaming", params![]).await?;
     for name in GATE {
         if name != "config" && has_table(tx, name).await? {
             tx.execute(&format!("ALTER TABLE {name} RENAME TO quire_{name}"), params![]).await?;
@@ -165,10 +135,6 @@ impl Tx for Translated<'_> {
     }
 
     fn set_statement_timeout(&mut self, limit: Duration) {
-        self.tx.set_statement_timeout(limit);
-    }
-
-    fn set_patience(&mut self, limit: Duration) {
         self.tx.set_statement_timeout(limit);
     }
 

@@ -12,15 +12,14 @@ use serde::Serialize;
 
 use super::facts::wait_until_written;
 use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running, while_leading};
-use super::watch::ANSWER_MAX;
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
 use crate::member::archives::{self, Archive, Edit, Settings, Target};
-use crate::member::{Failure, Member, Release};
+use crate::member::{Failure, Member};
 use quire_backup::encryption::Recipients;
 use quire_backup::history::{Directory, Facts, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
-use quire_base::{DatabaseId, DatabaseName, NodeId, limits, millis};
+use quire_base::{DatabaseId, DatabaseName, limits, millis};
 
 /// The time that an archive keeps, in seconds: from one to that of a hundred years.
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
@@ -212,24 +211,9 @@ impl Setting {
     }
 }
 
-/// Returns the other members that may not know archives. A silent one has no release.
-async fn doubtful_members(member: &Member) -> Vec<(NodeId, Option<Release>)> {
-    let mut members = member.releases(ANSWER_MAX).await;
-    members.retain(|(_, release)| release.is_none_or(|it| it < Release::V0_15));
-    members
-}
-
-/// Returns a warning about the members that may not go on with an archive when they lead.
+/// Returns a warning if a member could not be asked whether it sees the destination.
 async fn warn_of_members(member: &Member) -> Option<String> {
-    let doubtful = doubtful_members(member).await;
-    let earlier = doubtful.iter().find(|(_, release)| release.is_some());
-    if let Some((id, _)) = earlier {
-        return Some(format!(
-            "node {id} runs an earlier version of quire: while it leads, the archive waits for its \
-             upgrade"
-        ));
-    }
-    let (id, _) = doubtful.first()?;
+    let (id, _) = member.releases().await.into_iter().find(|(_, release)| release.is_none())?;
     Some(format!(
         "node {id} does not answer, so it may not see the place: repeat this command when it is back"
     ))
@@ -393,17 +377,5 @@ async fn wait_until_stopped(member: &Member, ended: &[Archive]) {
 pub(crate) async fn encrypt(member: &Arc<Member>, keys: &[String]) -> Result<(), Failure> {
     Recipients::parse(keys).or_else(|error| refuse(error.to_string()))?;
     member.confirm_by_quorum().await?;
-    // As the leader, an earlier build would write plain backups.
-    let doubtful = doubtful_members(member).await;
-    let obstacle = if keys.is_empty() { None } else { doubtful.first() };
-    match obstacle {
-        Some((id, Some(_))) => {
-            refuse(format!("node {id} runs an earlier version of quire: upgrade all members first"))
-        }
-        Some((id, None)) => refuse(format!(
-            "node {id} does not answer, and may run an earlier version of quire: start it, or \
-                 run `quire cluster remove {id}` first"
-        )),
-        None => archives::set_recipients(member, keys).await,
-    }
+    archives::set_recipients(member, keys).await
 }

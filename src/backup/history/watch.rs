@@ -22,7 +22,6 @@ use super::{facts, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals, Rules};
 use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
-use crate::raft::calls::CallError;
 use crate::raft::messages::Inquiry;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
@@ -37,7 +36,7 @@ const WAITING_BYTES_MAX: u64 = 64 << 20;
 const WATCHED_AT_ONCE: usize = 256;
 
 /// Time limit of a member's answer.
-pub(super) const ANSWER_MAX: Duration = Duration::from_secs(2);
+const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 /// An archiver, with the settings that it was started with. It ends when this is dropped.
 struct Running {
@@ -300,23 +299,15 @@ pub(crate) fn answer(member: &Member) -> Bytes {
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
     let answer = member.network().inquire(leader, &address, Inquiry::Archive, ANSWER_MAX).await;
-
-    let concern = match answer {
-        Ok(answer) => {
-            let Some((needs, concern)) = answer.split_first_chunk() else { return };
-
-            // A leader that has not seen the setting yet needs nothing. That must not release the
-            // entries that are still to come.
-            let next_index = member.core().applied_index().unwrap_or(0) + 1;
-            member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
-
-            (!concern.is_empty()).then(|| String::from_utf8_lossy(concern).into_owned())
-        }
-        Err(CallError::Refused(_)) => Some(format!(
-            "the archives wait for the upgrade of node {leader}, which leads with an earlier version \
-             of quire"
-        )),
-        Err(_) => return,
+    let Some((needs, concern)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
+        return;
     };
+
+    // A leader that has not seen the setting yet needs nothing. That must not release the entries
+    // that are still to come.
+    let next_index = member.core().applied_index().unwrap_or(0) + 1;
+    member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
+
+    let concern = (!concern.is_empty()).then(|| String::from_utf8_lossy(concern).into_owned());
     member.concerns().report(Concern::Archive, concern);
 }

@@ -3,7 +3,7 @@
 /** @import { Page } from "../api.mjs" */
 
 import { sessions, slow, statements, users } from "./activity.mjs";
-import { OLD_LEADER, Problem, json, pause } from "../api.mjs";
+import { Problem, json, pause } from "../api.mjs";
 import { charts } from "./charts.mjs";
 import { bar, button, element, failure, heading, link, menuLink, note, span, table, warning } from "../dom.mjs";
 import { measure } from "./rates.mjs";
@@ -78,7 +78,6 @@ function databases(signal) {
     /** @type {{ details: { name: string, bytes: number, version: number }[], next: string | null }} */
     const { details, next } = await json(`/db?${options}`, { signal });
     if (prefix !== search.value) return;
-    if (!details) throw new Error(OLD_LEADER);
     const rows = details.map((it) => [
       link(it.name, { page: "Data", database: it.name }),
       figure(size(it.bytes)),
@@ -129,7 +128,7 @@ async function overview({ main, signal }) {
     try {
       const view = await measure(limited.signal);
       if (view.node !== view.leader || view.trouble) facts = [];
-      // A leader of an earlier release has no such route.
+      // The page works without these facts.
       else if (round % FACTS_EVERY === 0) facts = (await json("/members", limited).catch(() => null))?.members ?? [];
 
       state.replaceChildren(heading(headline(view)), ...view.warnings.map(warning));

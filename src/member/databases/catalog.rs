@@ -8,7 +8,6 @@ use std::sync::Arc;
 use super::Databases;
 use super::database::Database;
 use crate::member::Failure;
-use crate::member::Release;
 use crate::raft::{Outcome, command};
 use quire_base::DatabaseName;
 use quire_store::pages::{Change, PAGE_SIZE, Store};
@@ -115,9 +114,6 @@ impl Databases {
             return Ok(Outcome::Missing);
         }
 
-        if self.shared.catalog.last_change().is_none() {
-            self.shared.check_release(Release::V0_14, "stop at this change").await?;
-        }
         self.leader.propose(command::change(change), term).await
     }
 }

@@ -5,7 +5,6 @@
 
 use std::sync::{Arc, LazyLock};
 
-use crate::member::Release;
 use crate::member::database::Database;
 use crate::member::{Failure, Member};
 use crate::sqlite::{SqlError, Value};
@@ -40,7 +39,6 @@ fn find(id: DatabaseId) -> String {
 
 /// On the leader: makes `lease` the level of a database.
 pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
-    member.check_release(Release::V0_16, "ignore this setting").await?;
     change(member, name, "INSERT OR IGNORE INTO lease_reads VALUES(?)").await
 }
 

@@ -27,14 +27,14 @@ use crate::raft::codec::frames::{Channel, kind};
 use crate::raft::codec::messages::{
     PeerRefusal, PeerRequest, Question, decode_answer, encode_request,
 };
-use quire_base::{Fate, limits};
+use quire_base::limits;
 use quire_client::Dial;
 
 /// Round trips of a new connection: TCP, TLS and the hello.
 const HANDSHAKE_ROUND_TRIPS: u32 = 3;
 
 #[derive(Debug, thiserror::Error)]
-pub enum CallError {
+pub(crate) enum CallError {
     /// The peer was not reached, so it has done nothing.
     #[error("{0}")]
     Unreachable(Arc<ConnectError>),
@@ -45,16 +45,6 @@ pub enum CallError {
     Lost,
     #[error("the answer did not arrive in time")]
     Late,
-}
-
-impl CallError {
-    pub fn fate(&self) -> Fate {
-        match self {
-            CallError::Unreachable(_) => Fate::RetryElsewhere,
-            CallError::Refused(refusal) => refusal.fate,
-            CallError::Lost | CallError::Late => Fate::OutcomeUnknown,
-        }
-    }
 }
 
 struct PendingCall {
@@ -77,7 +67,7 @@ impl Caller {
 /// Client that sends requests to one peer. It opens its connection when there is a request. The
 /// connection closes when the last clone of this client is dropped.
 #[derive(Clone)]
-pub struct CallClient {
+pub(crate) struct CallClient {
     asked: mpsc::Sender<PendingCall>,
     /// The lease, because no cluster can write with a longer round trip.
     round_trip_max: Duration,
@@ -88,7 +78,7 @@ pub struct CallClient {
 impl CallClient {
     /// Creates a client of node `target` at `address`. If `target` is 0, any node may answer. Must
     /// be called on the asynchronous runtime.
-    pub fn new(
+    pub(crate) fn new(
         dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         target: u64,
@@ -124,7 +114,11 @@ impl CallClient {
         client
     }
 
-    pub async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, CallError> {
+    pub(crate) async fn ask(
+        &self,
+        request: PeerRequest,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
         let mut deadline = Instant::now() + limit.max(self.round_trip_max);
         if self.expects_handshake.load(Ordering::Relaxed) {
             deadline += self.round_trip_max * HANDSHAKE_ROUND_TRIPS;
@@ -143,7 +137,7 @@ impl CallClient {
 
     /// Sends a request that may take long. Also fails when the peer stops answering pings, for
     /// example because its machine was switched off.
-    pub async fn ask_patiently(
+    pub(crate) async fn ask_patiently(
         &self,
         request: PeerRequest,
         limit: Duration,

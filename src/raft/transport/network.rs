@@ -58,7 +58,7 @@ const PAUSES_MS: [u64; 4] = [50, 100, 200, 400];
 
 /// Connections of this node to its peers. Clones share everything.
 #[derive(Clone)]
-pub struct Network {
+pub(crate) struct Network {
     shared: Arc<Shared>,
 }
 
@@ -115,7 +115,7 @@ impl LogEnd {
 
 impl Network {
     /// Creates the network of the node `identity`. Its connections run on the current runtime.
-    pub fn new(
+    pub(crate) fn new(
         dialer: Arc<dyn Dial>,
         identity: Arc<Identity>,
         lease: Arc<LeaseGuard>,
@@ -146,7 +146,7 @@ impl Network {
     }
 
     /// Sends a request that is not part of Raft (a [`Question`]) to the peer `target`.
-    pub async fn call(
+    pub(crate) async fn call(
         &self,
         target: NodeId,
         address: &str,
@@ -160,7 +160,7 @@ impl Network {
 
     /// Sends a request to node `target` at exactly this address. If `target` is 0, any node may
     /// answer: a joining node knows no ids yet.
-    pub async fn call_address(
+    pub(crate) async fn call_address(
         &self,
         target: NodeId,
         address: &str,
@@ -210,7 +210,7 @@ impl Network {
 
     /// Sends a request to any node at `address`. The answer may take long: see
     /// [`CallClient::ask_patiently`].
-    pub async fn call_patiently(
+    pub(crate) async fn call_patiently(
         &self,
         address: &str,
         question: Question,
@@ -223,14 +223,14 @@ impl Network {
 
     /// Makes a client for requests to the member `target`. The client has its own connection, which
     /// runs on the caller's runtime. Returns `None` if `target` is not a known peer.
-    pub fn new_calls(&self, target: NodeId) -> Option<CallClient> {
+    pub(crate) fn new_calls(&self, target: NodeId) -> Option<CallClient> {
         let Shared { dialer, identity, peers, .. } = &*self.shared;
         let address = peers.lock().get(&target)?.address.clone();
         Some(CallClient::new(dialer.clone(), identity.clone(), target, address))
     }
 
     /// Highest commit index that this node may have sent to a follower.
-    pub fn announced_commit(&self) -> u64 {
+    pub(crate) fn announced_commit(&self) -> u64 {
         self.shared.announced_commit.load(Ordering::Acquire)
     }
 
@@ -240,12 +240,12 @@ impl Network {
     }
 
     /// True while this node may have forgotten a promise.
-    pub fn is_silent(&self) -> bool {
+    pub(crate) fn is_silent(&self) -> bool {
         self.promises().check(self.shared.identity.node()).is_err()
     }
 
     /// Copies the addresses from the membership, and forgets removed members.
-    pub fn learn(&self, members: &[MemberInfo]) {
+    pub(crate) fn learn(&self, members: &[MemberInfo]) {
         self.shared.identity.learn(members);
         self.shared.peers.lock().retain(|id, _| members.iter().any(|member| member.id == *id));
         for member in members.iter().filter(|member| member.id != self.shared.identity.node()) {
@@ -258,7 +258,7 @@ impl Network {
         self.shared.identity.cluster()
     }
 
-    pub fn promises(&self) -> &Promises {
+    pub(crate) fn promises(&self) -> &Promises {
         self.shared.identity.promises()
     }
 
@@ -270,17 +270,17 @@ impl Network {
         &self.shared.identity
     }
 
-    pub fn shortest_lease(&self) -> Option<Duration> {
+    pub(crate) fn shortest_lease(&self) -> Option<Duration> {
         self.shared.identity.shortest_lease()
     }
 
     /// Stores the new `address` that the member `target` has reported. New connections use
     /// `address` as long as the membership still has the old address, `listed`.
-    pub fn moved(&self, target: NodeId, listed: &str, address: &str) {
+    pub(crate) fn moved(&self, target: NodeId, listed: &str, address: &str) {
         self.shared.known(target, listed).address.set(address);
     }
 
-    pub fn address_of(&self, target: NodeId) -> Option<String> {
+    pub(crate) fn address_of(&self, target: NodeId) -> Option<String> {
         self.shared.peers.lock().get(&target).map(|known| known.address.get())
     }
 
@@ -298,7 +298,7 @@ impl Network {
 
     /// Free disk space that `target` reported in its last acknowledgement. `None` if `target` has
     /// acknowledged nothing yet.
-    pub fn room_bytes(&self, target: NodeId) -> Option<u64> {
+    pub(crate) fn room_bytes(&self, target: NodeId) -> Option<u64> {
         let room = self.shared.peers.lock().get(&target)?.room_bytes.load(Ordering::Relaxed);
         (room != u64::MAX).then_some(room)
     }
@@ -362,7 +362,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     }
 }
 
-pub struct PeerClient {
+pub(crate) struct PeerClient {
     shared: Arc<Shared>,
     target: NodeId,
     known: PeerState,

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use crate::member::Release;
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{AllRows, BatchStatement, Cancel};
 use quire_base::{DatabaseName, Permission, ReadLevel};
@@ -23,7 +22,6 @@ pub(crate) async fn change(
     name: &DatabaseName,
     all: &[String],
 ) -> Result<Session, Failure> {
-    member.check_release(Release::V0_14, "ignore this setting").await?;
     let (database, account) = (member.open_existing(name).await?, member.memory().open_account());
     let mut session = Session::with(member.clone(), database, Permission::Node, account);
     let statement = |sql| BatchStatement { sql, params: vec![], changes: None, may_return: false };

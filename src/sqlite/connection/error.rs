@@ -46,7 +46,6 @@ impl SqlError {
 }
 
 impl From<rusqlite::Error> for SqlError {
-    #[allow(clippy::useless_conversion, reason = "the type depends on the version of rusqlite")]
     fn from(error: rusqlite::Error) -> SqlError {
         let fallback = error.to_string();
         match error {

@@ -75,7 +75,7 @@ async fn an_edited_update_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn old_tables_are_renamed_when_no_node_needs_their_names() {
+async fn the_first_node_renames_the_old_tables() {
     let trio = Trio::start().await;
     for database in [local(), Arc::new(Replicated::new(trio.client(), "old"))] {
         execute(&*database, include_str!("quire_0_1.sql")).await;
@@ -86,8 +86,7 @@ async fn old_tables_are_renamed_when_no_node_needs_their_names() {
             || first.transaction(|mut tx| async move { nodes::offline_threshold(&mut *tx).await });
         assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Waiting(1)));
         assert_eq!(threshold().await, Ok(Duration::from_secs(77)));
-        // Node 2 still runs Quire 0.1, so the old table names `nodes` and `schema` must still work.
-        execute(&*database, "UPDATE nodes SET heartbeat = (SELECT max(version) FROM schema)").await;
+        assert_eq!(select(&*database, "SELECT count(*) FROM quire_nodes").await, ["2"]);
         assert_eq!(ensure(node(&database, 2, module)).await, Ok(Status::Ready));
         assert_eq!(first.ensure_schema("", dir()).await, Ok(Status::Ready));
         assert_eq!(threshold().await, Ok(Duration::from_secs(77)));

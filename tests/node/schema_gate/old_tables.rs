@@ -1,15 +1,12 @@
-//! Updates, SQL and Rust programs that were written for Quire 0.1 keep working. In that release the
-//! gate's tables had no prefix, and the names with the prefix were free.
+//! Databases of Quire 0.1 open whole. In that release the gate's tables had no prefix, and the names
+//! with the prefix were free.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use quire_schema::{
-    Database, Error, Replicated, Retries, Schema, Status, Update, nodes, standard_module,
-};
+use quire_schema::{Database, Replicated, Schema, Status, nodes, standard_module};
 
 use super::adoption::{app, ensure, local, node};
-use super::support::{Awake, Scripted, dir, execute, select, tables};
+use super::support::{dir, execute, select, tables};
 use crate::trio::Trio;
 
 fn both(trio: &Trio, name: &str) -> [Arc<dyn Database>; 2] {
@@ -44,7 +41,7 @@ async fn an_application_keeps_its_table_with_a_name_of_the_gate() {
             };
             assert_eq!(gate(1).transaction(read).await, Ok((2, 2)), "{table}");
             assert_eq!(select(&*database, "SELECT value FROM config").await, ["b"]);
-            // A node of Quire 0.14 renames the tables when this table lists all nodes.
+            // A node of 0.17 renames the tables when this table lists all nodes.
             execute(&*database, "INSERT OR IGNORE INTO quire_renaming VALUES (1), (2)").await;
             assert!(select(&*database, "SELECT * FROM quire_renaming").await.is_empty());
         }
@@ -66,52 +63,27 @@ async fn a_renaming_that_fails_does_not_stop_the_start() {
     trio.stop_all().await;
 }
 
-/// Without them, these updates would fail with `no such table`, or leave tables that refuse each
-/// insert.
+/// After a renaming, the application's SQL would fail with `no such table`.
 #[tokio::test(start_paused = true)]
-async fn updates_get_the_tables_that_they_use() {
+async fn a_database_keeps_the_old_names_that_an_update_uses() {
     let trio = Trio::start().await;
     let cases = [
         ("INSERT INTO config(key, value) VALUES('a', 'b')", "DELETE FROM config"),
-        ("CREATE INDEX due ON tasks(schedule)", "DELETE FROM operations"),
-        ("DROP TABLE services; CREATE TABLE services(x)", "INSERT INTO services VALUES (1)"),
-        ("CREATE TABLE tasks AS SELECT version FROM schema", "DELETE FROM tasks WHERE version"),
         ("CREATE TABLE t(n REFERENCES nodes(id))", "INSERT INTO t VALUES (1)"),
         ("CREATE VIEW v AS SELECT key FROM config", "CREATE TABLE t AS SELECT * FROM v"),
     ];
     for (at, (update, usage)) in cases.into_iter().enumerate() {
-        for is_new in [true, false] {
-            for database in both(&trio, &format!("old{at}{is_new}")) {
-                if !is_new {
-                    ensure(node(&database, 1, app(&[]))).await.unwrap();
-                }
-                for id in [1, 2, 1] {
-                    let module = app(&[update]).with_baseline(is_new.into());
-                    assert_eq!(ensure(node(&database, id, module)).await, Ok(Status::Ready));
-                }
-                execute(&*database, usage).await;
-                assert!(!has_prefix(&database).await, "{update}");
-                assert_eq!(select(&*database, "SELECT schema FROM nodes").await, ["3", "3"]);
-            }
+        for database in both(&trio, &format!("old{at}")) {
+            execute(&*database, include_str!("quire_0_1.sql")).await;
+            let gate = |id| node(&database, id, app(&["", update]));
+            assert_eq!(ensure(gate(1)).await, Ok(Status::Waiting(1)));
+            assert_eq!(ensure(gate(2)).await, Ok(Status::Ready));
+            execute(&*database, usage).await;
+            assert!(!has_prefix(&database).await, "{update}");
+            assert_eq!(select(&*database, "SELECT schema FROM nodes").await, ["4", "4"]);
         }
     }
     trio.stop_all().await;
-}
-
-#[tokio::test]
-async fn an_update_in_rust_and_a_flattened_schema_get_the_old_tables() {
-    let mut module = app(&[]);
-    module.add(Update::function("rust", |tx| {
-        let sql = "INSERT INTO config(key) VALUES ('a')";
-        Box::pin(async move { Ok(tx.execute(sql, vec![]).await.map(drop)?) })
-    }));
-    let (mut schema, first) = (Schema::of([standard_module().unwrap(), module]).unwrap(), local());
-    schema.ensure(&*first).await.unwrap();
-    assert_eq!(select(&*first, "SELECT key FROM config").await, ["a"]);
-    let (text, second) = (schema.dump(&*first).await.unwrap(), local());
-    schema.fresh(text.clone());
-    schema.ensure(&*second).await.unwrap();
-    assert_eq!(schema.dump(&*second).await.unwrap(), text);
 }
 
 #[tokio::test]
@@ -127,11 +99,11 @@ async fn updates_that_work_with_the_prefix_keep_it() {
         assert_eq!(ensure(node(&database, 1, app(&[update]))).await, Ok(Status::Ready));
         assert!(has_prefix(&database).await, "{update}");
     }
-    // The author has forgotten to create a table. The error begins with that cause.
+    // A new database gets no table of Quire 0.1.
     let database = local();
     let update = app(&["INSERT INTO tasks(title) VALUES ('a')"]);
     let error = ensure(node(&database, 1, update)).await.unwrap_err();
-    assert!(error.split(';').next().unwrap().contains("no such table: tasks"), "{error}");
+    assert!(error.contains("no such table: tasks"), "{error}");
     assert!(tables(&*database).await.is_empty());
 }
 
@@ -154,23 +126,4 @@ async fn the_view_of_the_nodes_can_be_written() {
         assert_eq!(schema.dump(&*database).await.unwrap(), quire_schema::fresh_schema());
     }
     trio.stop_all().await;
-}
-
-#[tokio::test]
-#[allow(deprecated)]
-async fn the_items_of_the_first_release_work() {
-    let (boom, sleeper, mut retries) = (Error::other("boom"), Awake::default(), Retries::default());
-    assert_eq!(boom.clone().within("a").to_string(), "a: boom");
-    assert_eq!(retries.pause(&sleeper, boom.clone(), false).await, Err(boom.clone()));
-    while retries.pause(&sleeper, boom.clone(), true).await.is_ok() {}
-    assert_eq!(sleeper.pauses().len(), 10);
-
-    let database: Arc<dyn Database> = Arc::new(Scripted::new());
-    ensure(node(&database, 1, app(&[]))).await.unwrap();
-    let mut tx = database.begin().await.unwrap();
-    tx.set_patience(Duration::from_secs(1));
-    let threshold = nodes::services_offline_threshold(&mut *tx).await;
-    assert_eq!(threshold, Ok(nodes::SERVICES_OFFLINE_THRESHOLD));
-    quire_schema::set_config(&mut *tx, "discovery.offline_threshold", "7").await.unwrap();
-    assert_eq!(nodes::services_offline_threshold(&mut *tx).await, Ok(Duration::from_secs(7)));
 }

@@ -103,22 +103,16 @@ async fn the_digest_covers_the_down_section() {
     assert!(error.contains("was edited"), "{error}");
 }
 
-/// While a node waits with a down section, a migration that does not know the trigger fails.
+/// A node of 0.17 has waited with a down section, and has left a trigger that fails a migration.
 #[tokio::test]
-async fn a_waiting_node_holds_back_earlier_releases() {
+async fn a_migration_drops_the_trigger_of_a_waiting_node() {
     let database = local();
-    let triggers =
-        "SELECT name FROM sqlite_master WHERE type = 'trigger' AND tbl_name = 'quire_schema'";
-    for id in [1, 2] {
-        ensure(node(&database, id, app(&[]))).await.unwrap();
-    }
-    assert_eq!(ensure(node(&database, 1, app(&[STOCK]))).await, Ok(Status::Waiting(1)));
-    assert_eq!(ensure(node(&database, 2, app(&[]))).await, Ok(Status::Ready), "a restart");
-    assert_eq!(select(&*database, triggers).await, ["quire_down_section"]);
-    assert_eq!(ensure(node(&database, 2, app(&[STOCK]))).await, Ok(Status::Ready));
-
-    assert_eq!(ensure(node(&database, 1, app(&[STOCK, FILL]))).await, Ok(Status::Waiting(1)));
-    assert!(select(&*database, triggers).await.is_empty(), "any release may apply this update");
+    ensure(node(&database, 1, app(&[]))).await.unwrap();
+    let trigger = "CREATE TRIGGER quire_down_section BEFORE INSERT ON quire_schema \
+                   BEGIN SELECT RAISE(ABORT, 'a down section'); END";
+    execute(&*database, trigger).await;
+    assert_eq!(ensure(node(&database, 1, app(&[STOCK, FILL]))).await, Ok(Status::Ready));
+    assert_eq!(select(&*database, ROWS).await, ["1"]);
 }
 
 /// A database of golang-migrate gets a gate without a baseline. Its updates must not run again.

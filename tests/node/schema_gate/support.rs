@@ -187,8 +187,7 @@ impl Tx for ScriptedTx {
         })
     }
 
-    // The name of Quire 0.1: the engine must still reach an implementation of that release.
-    fn set_patience(&mut self, limit: Duration) {
+    fn set_statement_timeout(&mut self, limit: Duration) {
         *self.script.patience.lock() = limit;
     }
 

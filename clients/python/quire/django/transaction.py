@@ -74,7 +74,7 @@ def retrying(function: Callable[..., Any] | None = None, /, *, using: str | None
 
         run_once = functools.partial(_run_once, connection, work)
         is_repeatable = repeatable.is_repeatable(work, _ORM)
-        return retry.repeat(run_once, is_decorated=True, is_repeatable=is_repeatable)
+        return retry.repeat(run_once, is_repeatable=is_repeatable)
 
     return wrapper
 

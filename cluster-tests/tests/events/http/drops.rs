@@ -96,24 +96,3 @@ pub(super) async fn refused_drops(_: &Cluster, api: &Api) -> Result<()> {
     }
     same(api.numbers("").await?, [2, 3])
 }
-
-/// After a drop, a member of 0.15 leads. It knows nothing of drops.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Quire 0.15"]
-async fn manual_0_15_gives_out_no_dropped_number() -> Result<()> {
-    let mut cluster = Cluster::start(1).await?;
-    let api = Api::new(&cluster, 1, "shop");
-    quire(&cluster, &api, "events append DB orders Placed", 0)?;
-    api.ok("DELETE logs/orders", "").await?;
-    cluster.stop(1)?;
-    cluster.run_program(cluster_tests::tools::release_0_15()?);
-    cluster.restart(1)?;
-    cluster.wait_for_leader().await?;
-
-    same(api.ok("GET logs", "").await?, json!({ "logs": [] }))?;
-    api.ok("PUT logs/orders", "").await?;
-    api.append("Placed").await?;
-    api.fails("GET logs/orders?after=1", "", "410 REWOUND").await?;
-    api.fails("GET logs/orders?order=desc&before=now", "", "400").await?;
-    same(api.numbers("").await?, [2])
-}

@@ -326,7 +326,7 @@ impl AsyncWrite for LosingStream {
 
 /// Returns the number of leader changes to make. `QUIRE_TEST_MOVES` overrides the number. The nodes
 /// inherit this variable, and an unknown `QUIRE_` variable keeps a node from starting. But nodes
-/// ignore names that begin with `QUIRE_TEST_` or `QUIRE_LONG`.
+/// ignore names that begin with `QUIRE_TEST_`.
 fn moves() -> usize {
     let asked = std::env::var("QUIRE_TEST_MOVES").ok().and_then(|count| count.parse().ok());
     let long = cluster_tests::tier::is_soak();

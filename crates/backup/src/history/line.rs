@@ -139,12 +139,4 @@ impl Line {
         }
         (chain, reached)
     }
-
-    /// Returns the version and time of the newest backup, if it leads to the last version.
-    pub fn useful_backup(&self) -> Option<(u64, u64)> {
-        let backup = self.backups().next_back()?;
-        let last = self.last_version();
-        let (_, reached) = self.chain(backup.to, last);
-        (reached == last).then_some((backup.to, backup.file.name.latest_ms))
-    }
 }

@@ -17,9 +17,8 @@ use serde::Deserialize as _;
 use serde_json::{Map, Value as Json, json};
 
 use crate::output::table::{Mode, Output};
-use quire_base::{DatabaseName, DatabaseSet, Permission};
+use quire_base::{DatabaseName, Permission};
 use quire_client::Value;
-use quire_client::wire::code;
 use quire_config::duration::in_words;
 
 use crate::api::Api;
@@ -27,7 +26,7 @@ use crate::api::answers::{AccessChange, KeptChanges, Token, User, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
-use crate::data::sets::{OLD_LEADER, Which};
+use crate::data::sets::Which;
 use crate::data::settings;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
@@ -209,22 +208,9 @@ async fn save(api: &Api, args: &UserArgs, action: &str) -> Result<()> {
         "remove_password": remove_password,
         "roles": (!roles.is_empty()).then_some(roles),
     });
-    let saved = api.call(Method::PUT, &format!("/users/{name}?{action}"), change).await;
-    saved.map_err(|error| explain_refused_set(error, role))?;
+    api.call(Method::PUT, &format!("/users/{name}?{action}"), change).await?;
     say(format_args!("{name}: saved"));
     Ok(())
-}
-
-/// An earlier leader takes a set for an invalid name.
-fn explain_refused_set(error: anyhow::Error, roles: &[(String, Permission)]) -> anyhow::Error {
-    let is_valid = |on: &str| {
-        DatabaseName::is_valid(on) || DatabaseSet::parse(on).is_ok_and(|set| set.is_some())
-    };
-    let is_called_invalid = error.to_string().starts_with(code::INVALID_NAME);
-    if is_called_invalid && roles.iter().all(|(on, _)| is_valid(on)) {
-        return anyhow::anyhow!(OLD_LEADER);
-    }
-    error
 }
 
 /// Prints the warning in the answer to a change, if it has one.

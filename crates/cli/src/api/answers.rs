@@ -23,8 +23,7 @@ pub(crate) struct ClusterState {
     pub warnings: Vec<String>,
     /// The leader's warning about members that do not answer.
     pub unreachable: Option<String>,
-    /// A node before 0.16 does not name these settings.
-    pub roles: Option<RoleTargets>,
+    pub roles: RoleTargets,
 }
 
 impl ClusterState {
@@ -114,8 +113,7 @@ pub(crate) struct KeptChanges {
 #[serde(default)]
 pub(crate) struct DatabasePage {
     pub databases: Vec<String>,
-    /// A leader before 0.16 has no pages. It sends all names, and none of the following fields.
-    pub details: Option<Vec<Listed>>,
+    pub details: Vec<Listed>,
     pub next: Option<String>,
     /// Number of further databases that the cluster allows. Only an admin gets it.
     pub room: Option<usize>,
@@ -128,7 +126,7 @@ pub(crate) struct Listed {
     pub id: u64,
     pub version: u64,
     pub pages: u64,
-    /// Set if an import, a copy or a restore has made the database, under a leader from 0.17 on.
+    /// Set if an import, a copy or a restore has made the database.
     pub import: Option<Import>,
     /// True if the leader can prove that no client has written to it.
     pub is_unwritten: bool,
@@ -197,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_older_node_without_a_leader_is_understood() {
+    fn a_node_without_a_leader_is_understood() {
         let answer = json!({
             "node": 2, "cluster": null, "term": 7, "leader": null,
             "members": [{
@@ -210,7 +208,7 @@ mod tests {
         let cluster = ClusterState::deserialize(&answer).unwrap();
 
         assert!(!cluster.is_from_leader());
-        assert!(cluster.roles.is_none() && cluster.unreachable.is_none());
+        assert!(!cluster.roles.automatic && cluster.unreachable.is_none());
         assert_eq!(cluster.members[0].lag_entries, None);
     }
 }

@@ -12,13 +12,11 @@ use clap::{Args, Subcommand};
 use crate::output::table::{Mode, Output};
 use quire_backup::retention::NOT_REMOVED;
 use quire_backup::{BackupReader, Place, encryption, listing};
-use quire_base::DatabaseSet;
 use quire_client::{Schedule, ScheduleStatus, Value};
 
 use crate::args::parse_timeout;
 use crate::backup::keys::{self, IdentityArgs};
 use crate::data::database::{ClusterArgs, explain};
-use crate::data::sets;
 use crate::piped::Spool;
 use crate::process::{CommandError, note, say, unless_interrupted};
 use make::describe;
@@ -237,9 +235,6 @@ async fn schedule(
                 every_ms: u64::try_from(every.as_millis())?,
                 keep: keep.get(),
             };
-            if DatabaseSet::parse(database)?.is_some_and(|set| !set.is_all()) {
-                sets::check_leader(&client).await?;
-            }
             client.add_schedule(schedule).await.map_err(explain)?;
             let every = quire_config::duration::in_words(*every);
             say("scheduled: `quire backup schedule list` shows the results");

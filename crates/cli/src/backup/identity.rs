@@ -3,7 +3,7 @@
 use anyhow::Result;
 use serde::Deserialize;
 
-use crate::api::{Api, unless_refused};
+use crate::api::Api;
 use quire_backup::history::Predecessor;
 
 #[derive(Default, Deserialize)]
@@ -13,8 +13,7 @@ pub(crate) struct Identity {
     pub cluster: String,
     pub name: Option<String>,
     pub recovered_from: Vec<String>,
-    /// `None` if the leader is older than 0.17, and records no restores.
-    pub restored_from: Option<Vec<Predecessor>>,
+    pub restored_from: Vec<Predecessor>,
     /// These two are of the database that the request has named.
     pub is_imported: Option<bool>,
     pub lineage: Option<String>,
@@ -24,12 +23,7 @@ pub(crate) struct Identity {
 
 impl Identity {
     pub(crate) async fn read(api: &Api) -> Result<Identity> {
-        let answer = match unless_refused(api.get("/cluster/name").await)? {
-            Some(answer) => answer,
-            // A node of 0.15 tells only the id.
-            None => api.get("/cluster").await?,
-        };
-        Ok(serde_json::from_value(answer)?)
+        api.get_as("/cluster/name").await
     }
 
     /// True when the running cluster is `cluster`, or was recovered from it.

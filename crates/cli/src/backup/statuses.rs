@@ -23,15 +23,13 @@ pub(crate) const SYSTEM: &str = "_quire";
 /// Warnings that `quire archive status` prints. Its table has all archives.
 const WARNINGS_MAX: usize = 10;
 
-/// The answer to `GET /archives`. A leader of 0.15 sends none of the keys that have a default.
+/// The answer to `GET /archives`.
 #[derive(Deserialize)]
 pub(crate) struct Archives {
     pub archives: Vec<Status>,
-    #[serde(default)]
     pub rules: Vec<Rule>,
     pub cluster: Option<String>,
     /// The leader's, by bucket.
-    #[serde(default)]
     requests: BTreeMap<String, Requests>,
 }
 
@@ -237,9 +235,7 @@ pub(crate) async fn wait_for_new_keys(api: &Api) {
         waiting.retain(|it| !it.is_dropped && it.has_current_keys != Some(true));
         let Some(first) = waiting.first() else { return };
 
-        // A leader of 0.15 makes no backup for a new key.
-        let is_stuck = |it: &&Status| it.error.is_some() || it.has_current_keys.is_none();
-        if waiting.iter().all(is_stuck) || Instant::now() >= deadline {
+        if waiting.iter().all(|it| it.error.is_some()) || Instant::now() >= deadline {
             return note(format_args!(
                 "warning: {} archives have no backup for the new keys yet, first that of {}: {advice}",
                 waiting.len(),

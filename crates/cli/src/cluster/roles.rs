@@ -6,7 +6,7 @@ use crate::api::answers::ClusterState;
 
 /// `cluster` is the leader's answer to `GET /cluster`, after a member has got the role `assigned`.
 pub(super) fn why_not_lasting(cluster: &ClusterState, assigned: Role) -> Option<String> {
-    let targets = cluster.roles.filter(|it| it.automatic)?;
+    let targets = Some(cluster.roles).filter(|it| it.automatic)?;
     let members = &cluster.members;
     let count = |role: Role| {
         let name = role.to_string();

@@ -8,7 +8,7 @@ use hyper::Method;
 use serde_json::json;
 
 use super::database::{explain, granted_on, look_up};
-use super::sets::{self, SetRoles};
+use super::sets::SetRoles;
 use crate::api::Api;
 use crate::api::answers::Copied;
 use crate::output::table::Output;
@@ -36,7 +36,6 @@ pub(super) async fn run(
         }
         digest => u32::try_from(digest.map_err(explain)?.pages)?,
     };
-    sets::check_leader(client).await?;
 
     // On the leader, the pages need not cross the network before they enter the log.
     let addresses = vec![client.address_in_use().await?];

@@ -268,9 +268,9 @@ async fn leader_api(client: &Client) -> Result<Api> {
 
 async fn list(client: &Client, set: &DatabaseSet, output: &mut Output<'_>) -> Result<()> {
     let listed = match sets::list(&leader_api(client).await?, set).await {
-        Ok(Some(listed)) => listed,
+        Ok(listed) => listed,
         // The driver follows a change of leader, and also works with a node that has no HTTP.
-        Ok(None) | Err(_) => list_one_by_one(client, set).await?,
+        Err(_) => list_one_by_one(client, set).await?,
     };
 
     let row = |Listed { name, version, pages, .. }| {

@@ -12,14 +12,12 @@ use crate::api::Api;
 use crate::process::{note, say};
 use quire_base::ReadLevel;
 
-const WARNINGS: &str = "\
-warning: a lease read can be stale if the leader's clock stops, as in some paused virtual machines
-warning: Quire's clients of 0.15 and earlier get this level even if they ask for linearizable";
+const WARNING: &str = "warning: a lease read can be stale if the leader's clock stops, as in some paused virtual machines";
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReadsCommand {
     /// Let the leader answer reads without asking a quorum, which relies on its clock
-    #[command(after_help = WARNINGS)]
+    #[command(after_help = WARNING)]
     Lease {
         /// Name of the database, or a set such as 't_*'
         #[arg(value_parser = Which::parse)]
@@ -51,7 +49,7 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
     match command {
         ReadsCommand::Lease { database } => {
             tell(&change(database, Method::PUT).await?.0, ReadLevel::Lease.name());
-            WARNINGS.lines().for_each(note);
+            note(WARNING);
         }
         ReadsCommand::Linearizable { database } => {
             tell(&change(database, Method::DELETE).await?.0, ReadLevel::Linearizable.name());

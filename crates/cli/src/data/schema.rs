@@ -18,7 +18,7 @@ use crate::output::table::with_header;
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
 use quire_schema::nodes::name_of_member;
 use quire_schema::{
-    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, Update, standard_module,
+    self, Database as _, Local, Module, NodeStatus, Replicated, Schema, standard_module,
     stray_files,
 };
 use quire_schema::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
@@ -142,7 +142,6 @@ async fn check(dir: &Path, functions: Functions) -> Result<()> {
     let extensions = read_extensions(&dir.join(EXTENSIONS))?;
     schema.ensure(&Local::in_memory_with(functions)?).await?;
     let module = Module::read(MODULE, dir)?;
-    note_down_sections(&module);
     let own = standard_module()?.len();
     say(format_args!(
         "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
@@ -158,14 +157,6 @@ async fn check(dir: &Path, functions: Functions) -> Result<()> {
         say(format_args!("compatible with old builds: all updates from {}", first.name()));
     }
     Ok(())
-}
-
-fn note_down_sections(module: &Module) {
-    let updates = module.updates().iter().filter(|update| update.skips_down_section());
-    let names: Vec<&str> = updates.map(Update::name).collect();
-    if !names.is_empty() {
-        eprintln!("not run: the down sections of {}", names.join(", "));
-    }
 }
 
 fn new(dir: &Path, name: &str) -> Result<()> {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize as _;
@@ -24,9 +24,6 @@ const AT_ONCE: usize = 8;
 /// Failed tenants that the last line of a command names again.
 const NAMED_MAX: usize = 10;
 
-pub(crate) const OLD_LEADER: &str =
-    "the leader runs a version before 0.16: upgrade all members first";
-
 /// The databases that a command names. `--all` is the set of all databases.
 #[derive(Clone, Debug)]
 pub enum Which {
@@ -43,37 +40,19 @@ impl Which {
     }
 }
 
-/// Returns the databases of `set` that the caller may read, in the order of their names. Returns
-/// `None` if the leader is older than 0.16.
-pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Option<Vec<Listed>>> {
+/// Returns the databases of `set` that the caller may read, in the order of their names.
+pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Vec<Listed>> {
     let first = format!("/db?prefix={}&limit={}", set.prefix(), limits::DATABASES_LISTED_MAX);
     let mut path = first.clone();
     let mut all = Vec::new();
     loop {
         let page: DatabasePage = api.get_as(&path).await?;
-        let Some(details) = page.details else { return Ok(None) };
-        all.extend(details);
+        all.extend(page.details);
         match page.next {
             Some(last) => path = format!("{first}&after={last}"),
-            None => return Ok(Some(all)),
+            None => return Ok(all),
         }
     }
-}
-
-/// Like [`list`], for a command that cannot work with an older leader.
-pub(crate) async fn tenants(api: &Api, set: &DatabaseSet) -> Result<Vec<Listed>> {
-    list(api, set).await?.context(OLD_LEADER)
-}
-
-/// Fails if the leader knows no sets and no copies.
-pub(crate) async fn check_leader(client: &Client) -> Result<()> {
-    let page = DatabasePage::deserialize(look_up(client, None, "/db?limit=1").await?)?;
-    page.details.map(drop).context(OLD_LEADER)
-}
-
-/// Like [`check_leader`], for a command without a [`Client`].
-pub(crate) async fn check_leader_over_http(api: &Api) -> Result<()> {
-    api.get_as::<DatabasePage>("/db?limit=1").await?.details.map(drop).context(OLD_LEADER)
 }
 
 /// The error of a command whose set is empty. It is more likely mistyped than finished.

@@ -86,7 +86,7 @@ pub(crate) async fn for_each<T>(
         }
         Which::Set(set) => set,
     };
-    let tenants = sets::tenants(api, set).await?;
+    let tenants = sets::list(api, set).await?;
     let names: Vec<&str> = tenants.iter().map(|it| it.name.as_str()).collect();
     if names.is_empty() {
         return Err(sets::no_match(set));

@@ -86,11 +86,6 @@ impl FrameDecoder {
         FrameDecoder { buffer: BytesMut::new(), frame_bytes_max }
     }
 
-    /// Returns the bytes that are in no returned frame, for the next user of the connection.
-    pub fn into_rest(self) -> BytesMut {
-        self.buffer
-    }
-
     /// Changes the limit for the next frames.
     pub fn set_frame_bytes_max(&mut self, frame_bytes_max: usize) {
         self.frame_bytes_max = frame_bytes_max;

@@ -193,11 +193,6 @@ pub struct RowsDecoder<'a> {
 }
 
 impl<'a> RowsDecoder<'a> {
-    /// Returns the number of bytes of the message that were not read yet.
-    pub fn rest_bytes(&self) -> usize {
-        self.reader.rest().len()
-    }
-
     /// Reads the column names from a message's body.
     pub fn new(body: &'a [u8]) -> Result<RowsDecoder<'a>, WireError> {
         let mut reader = Fields::new(body);

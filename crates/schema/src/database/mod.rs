@@ -72,14 +72,6 @@ pub trait Tx: Send {
 
     /// Sets the timeout of each later statement, if the database has timeouts.
     fn set_statement_timeout(&mut self, limit: Duration) {
-        // An implementation for Quire 0.1 has only the old method.
-        #[allow(deprecated)]
-        self.set_patience(limit);
-    }
-
-    /// Name of [`Tx::set_statement_timeout`] in Quire 0.1.
-    #[deprecated(note = "use `set_statement_timeout`")]
-    fn set_patience(&mut self, limit: Duration) {
         let _ = limit;
     }
 
@@ -169,10 +161,6 @@ impl Tx for Transaction {
     }
 
     fn set_statement_timeout(&mut self, limit: Duration) {
-        self.set_timeout(limit);
-    }
-
-    fn set_patience(&mut self, limit: Duration) {
         self.set_timeout(limit);
     }
 

@@ -82,27 +82,9 @@ impl Deadline {
 
 /// Number of retries that one call has made so far.
 #[derive(Debug, Default)]
-pub struct Retries(u32);
+pub(crate) struct Retries(u32);
 
 impl Retries {
-    /// Waits before the next attempt, if `worth` is true and a retry is left.
-    ///
-    /// # Errors
-    ///
-    /// `error` itself if `worth` is false. [`Error::Retries`] when no retry is left.
-    #[deprecated(note = "`Cluster::transaction` retries by itself")]
-    pub async fn pause(
-        &mut self,
-        sleeper: &dyn Sleeper,
-        error: Error,
-        worth: bool,
-    ) -> Result<(), Error> {
-        if !worth {
-            return Err(error);
-        }
-        self.wait(sleeper, Deadline::after(Duration::MAX), error).await
-    }
-
     /// Waits before the next attempt. Fails with [`Error::Retries`] when no retry is left, or when
     /// the pause would reach the deadline.
     pub(crate) async fn wait(

@@ -112,14 +112,9 @@ pub(super) async fn attempt(
     schema.finish(Arc::new(move |initial, tx| Box::pin(finishes.clone().finish(initial, tx))));
 
     let mut tx = Schema::begin(&**database).await?;
-    rename_old_tables(&mut *tx, &schema, own).await?;
+    rename_old_tables(&mut *tx, &schema).await?;
     tables::make_nodes_view_writable(&mut *tx).await?;
-    let mut done = schema.ensure_in(tx).await;
-    if let Err(error) = done {
-        // Clients may write before the second transaction, so it makes its own backup.
-        attempt.tried.lock().has_changed = false;
-        done = schema.retry_with_old_tables(&**database, error).await;
-    }
+    let done = schema.ensure_in(tx).await;
 
     let tried = attempt.tried.lock().clone();
     // A patch file is committed even if the updates must wait.
@@ -203,11 +198,9 @@ impl Attempt {
     }
 }
 
-/// In a database of Quire 0.1, gives the gate's tables the prefix `quire_`. Does so only when all
-/// nodes have recorded that they know the new names. Keeps the old names if the application needs
-/// them, or if the renaming fails.
-async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Result<(), Error> {
-    let id = own.registration.as_ref().map(|registration| registration.id);
+/// In a database of Quire 0.1, gives the gate's tables the prefix `quire_`. Keeps the old names if
+/// the application needs them, or if the renaming fails.
+async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema) -> Result<(), Error> {
     if !old_names::are_used(tx).await? || old_names::are_kept(tx).await? {
         return Ok(());
     }
@@ -216,9 +209,6 @@ async fn rename_old_tables(tx: &mut dyn Tx, schema: &Schema, own: &Own) -> Resul
     }
     if schema.uses_old_names() {
         return keep_old_names(tx, "an update uses them").await;
-    }
-    if !old_names::note_node(tx, id, &own.address).await? {
-        return Ok(());
     }
     let applied: Vec<(String, usize)> =
         rows(tx, "SELECT module, version FROM schema_modules", params![]).await?;

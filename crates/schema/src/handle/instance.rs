@@ -15,12 +15,13 @@ use tokio::time::{sleep, timeout};
 use super::{Cluster, Inner};
 use crate::database::query::{execute, rows};
 use crate::database::retry::Deadline;
+use crate::database::retry::Retries;
 use crate::database::transaction::run;
 use crate::database::{Database, Replicated, Tx};
 use crate::error::{DatabaseError, DatabaseErrorKind, Error};
 use crate::gate::{self, Own, join};
 use crate::nodes::{BACKGROUND_UPDATE, HEARTBEAT_EVERY};
-use crate::{Gate, Registration, Retries, Status, Work, with_present_names};
+use crate::{Gate, Registration, Status, Work, with_present_names};
 use quire_client::wire::DatabaseVersion;
 use quire_client::{Begin, params};
 

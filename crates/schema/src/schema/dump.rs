@@ -34,7 +34,9 @@ impl Schema {
 
 async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
     if old_names::are_translated(tx) && !old_names::are_kept(tx).await? {
-        return Err(Error::other("this database is of Quire 0.1: upgrade all its nodes first"));
+        return Err(Error::other(
+            "this database is of Quire 0.1: start a node with its schema gate first",
+        ));
     }
     let current = if has_table(tx, "quire_schema").await? { book::current(tx).await? } else { 0 };
     if current == 0 {

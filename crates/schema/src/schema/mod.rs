@@ -12,7 +12,6 @@
 //! | `refill` | checks that a file puts back the child rows that it has saved |
 //! | `temporary` | ends a file's temporary tables with the file |
 //! | `old_tables` | updates that use the tables of Quire 0.1 |
-//! | `old_nodes` | keeps nodes of Quire 0.15 from running a down section |
 //! | `adoption` | baselines, and the histories of other tools |
 //! | `book` | the tables that record updates and patches |
 //! | `applied` | the updates that a database has, and the builds that fit them |
@@ -33,7 +32,6 @@ mod dump;
 #[cfg(feature = "local")]
 mod exercise;
 pub(crate) mod files;
-mod old_nodes;
 mod old_tables;
 mod patch;
 mod rebuild;
@@ -252,10 +250,7 @@ impl Schema {
     /// outcome of the commit is unknown. If the outcome is unknown, call this function again: it
     /// applies only missing updates.
     pub async fn ensure(&self, database: &dyn Database) -> Result<u64, Error> {
-        match self.ensure_in(Schema::begin(database).await?).await {
-            Err(error) => self.retry_with_old_tables(database, error).await,
-            done => done,
-        }
+        self.ensure_in(Schema::begin(database).await?).await
     }
 
     /// Begins the transaction for [`Schema::ensure_in`].
@@ -306,16 +301,13 @@ impl Schema {
         let digests = book::check_digests(tx, &self.modules).await?;
         self.check_names(tx).await?;
         if let Some(check) = &self.check {
-            let checked = check(initial, tx).await;
-            if matches!(checked, Err(Error::GracefulAbort { .. })) {
-                self.hold_back_old_nodes(tx).await?;
-            }
-            checked?;
+            check(initial, tx).await?;
         }
         let applied = self.applied(tx).await?;
         let lacks_updates = !applied.contains(&self.versions());
         if lacks_updates {
-            old_nodes::allow_migration(tx).await?;
+            // A waiting node of 0.17 leaves this trigger, which fails each migration.
+            tx.execute("DROP TRIGGER IF EXISTS quire_down_section", Vec::new()).await?;
         }
         let mut baseline = Baseline::Unused;
         if lacks_updates && tables::has_application(tx).await? {
@@ -415,8 +407,6 @@ impl Schema {
                 versions.set(module.name(), version);
             }
         }
-        let texts: Vec<&str> = ran.iter().map(|(_, text)| *text).collect();
-        self.check_references(tx, &texts).await?;
         versions.write(tx).await
     }
 

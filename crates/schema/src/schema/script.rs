@@ -426,10 +426,6 @@ impl Tx for Script<'_> {
         self.tx.set_statement_timeout(limit);
     }
 
-    fn set_patience(&mut self, limit: Duration) {
-        self.tx.set_statement_timeout(limit);
-    }
-
     fn gate_sql<'s>(&self, sql: &'s str) -> Cow<'s, str> {
         self.tx.gate_sql(sql)
     }

@@ -105,12 +105,6 @@ impl Update {
         self.sections().map(|sections| sections.up.as_str())
     }
 
-    /// True when a part of the update's SQL does not run.
-    #[doc(hidden)]
-    pub fn skips_down_section(&self) -> bool {
-        self.sections().is_some_and(|sections| sections.has_down)
-    }
-
     /// True when the update has SQL that we skip or refuse as a down section.
     pub(crate) fn has_down_section(&self) -> bool {
         self.sections().is_some_and(|sections| sections.has_down || sections.doubt.is_some())

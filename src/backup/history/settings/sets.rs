@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use super::{Outcome, Setting, Wish, exists, finish_ending, warn_of_members};
 use crate::backup::history::waiting::{flush_all, listed, refuse};
-use crate::member::Release;
 use crate::member::archives::{self, Archive, Edit, Rules, Settings, Target};
 use crate::member::{Failure, Member};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
@@ -29,9 +28,6 @@ pub(crate) async fn turn_on(
     except: &[String],
 ) -> Result<Outcome, Failure> {
     let all = listed(member).await?;
-    if !set.is_all() {
-        member.check_release(Release::V0_16, "archive no new database of a set").await?;
-    }
     let setting = Setting::check(wish, &all).await?;
     let rules = archives::rules(member).await?;
     let kept_ms = kept_for(set, &rules, &setting.destination)?;

@@ -135,7 +135,7 @@ impl Leftover {
             }
             Leftover::KeysOff => {
                 "send it in one request with the statements that need it, as migrate() of \
-                 @libsql/client does, or upgrade all members to 0.16"
+                 @libsql/client does"
             }
             Leftover::AutoVacuum => {
                 "send it in one request with VACUUM, or in one script of `quire sql`"

@@ -25,7 +25,7 @@ use crate::member::Leadership;
 use crate::server::context::ConnectionContext;
 use quire_base::{NodeId, limits};
 
-/// Header with which a member's `/livez` tells other members that it honours their request ids.
+/// Header of `/livez`. Without it, a follower of 0.17 gives no ids to the writes that it forwards.
 pub(crate) const HONOURS_HEADER: &str = "quire-attempts";
 
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
@@ -63,9 +63,6 @@ const NO_LEADER_MAX: Duration =
 pub(crate) struct Link {
     pub to: Recipient,
     sender: SendRequest<Full<Bytes>>,
-    /// True when the member has said, on this connection, that it honours the request ids of
-    /// followers. A member that restarts with another release gets a new connection.
-    pub honours_ids: bool,
     /// Time that the first `/livez` took, up to [`ROUND_TRIP_MAX`].
     round_trip: Duration,
 }
@@ -215,13 +212,9 @@ impl Forwarder {
         let (mut sender, connection) = builder.handshake(TokioIo::new(stream)).await.ok()?;
         tokio::spawn(connection);
 
-        // The answer to a write may be lost, so the follower must know this before it sends one.
         let asked = Instant::now();
-        let live = sender.send_request(livez()).await.ok()?;
-        let round_trip = asked.elapsed().min(ROUND_TRIP_MAX);
-        let honours_ids = live.headers().get(HONOURS_HEADER).is_some_and(|it| it == "1");
-
-        let link = Link { to, sender, honours_ids, round_trip };
+        sender.send_request(livez()).await.ok()?;
+        let link = Link { to, sender, round_trip: asked.elapsed().min(ROUND_TRIP_MAX) };
         let mut links = self.links.lock();
         links.retain(|_, link| !link.sender.is_closed());
         links.insert(to.id, link.clone());

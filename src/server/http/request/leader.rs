@@ -61,10 +61,8 @@ impl Attempts {
     async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: Repeat) -> Option<Answer> {
         let link = call.link(call.recipient(leader)).await.ok()?;
         let (sent, key) = match self.repeat() {
-            // This leader would execute the request a second time.
-            Some(_) if !link.honours_ids => return Some(Err(unknown())),
             Some(attempt) => (call.send(link, Some(attempt)).await, Some(attempt.key)),
-            None if repeat == Repeat::WithId && link.honours_ids => call.send_with_id(link).await,
+            None if repeat == Repeat::WithId => call.send_with_id(link).await,
             None => (call.send(link, None).await, None),
         };
 

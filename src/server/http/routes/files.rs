@@ -34,7 +34,6 @@ use quire_base::memory::Held;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
-use quire_client::wire::code;
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 /// Memory that one upload or download is assumed to need.
@@ -271,12 +270,6 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
         Err(problem) if problem.message.contains(NAME_TAKEN) => return Err(taken()),
         Err(problem) if problem.code == "REFUSED" && catalog.by_id(store.id()).is_none() => {
             return Err(refused(format!("{from} was dropped or replaced during the copy")));
-        }
-        // An older leader does not know the mark of a copy in the name.
-        Err(problem) if problem.message.contains(code::INVALID_NAME) => {
-            return Err(refused(
-                "the leader runs a version before 0.16: upgrade all members first",
-            ));
         }
         imported => imported?,
     };

@@ -1,6 +1,5 @@
 //! Asks the database whether a [`Leftover`] matters.
 
-use crate::member::Release;
 use crate::server::client::ClientError;
 use crate::server::client::lone::unused::Leftover;
 use crate::server::http::problem::Problem;
@@ -21,10 +20,7 @@ impl JsonSession {
         let is_refused = match leftover {
             // The client knows its stream, and closes it to roll back.
             Leftover::Transaction => !in_transaction,
-            Leftover::KeysOff => {
-                let harm = "let the writes fire their actions";
-                self.session.client().member().check_release(Release::V0_16, harm).await.is_err()
-            }
+            Leftover::KeysOff => false,
             Leftover::Setting(_) => true,
             // The PRAGMA needs no VACUUM in an empty database.
             Leftover::AutoVacuum => {

@@ -89,52 +89,6 @@ async fn a_lost_last_file_is_noticed() -> Result<()> {
     Ok(())
 }
 
-/// During an upgrade, a member of 0.15 leads last. It turns an archive off, and keeps no list of
-/// the databases, so the list of the leader before it is outdated.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Quire 0.15"]
-async fn manual_0_15_outdates_a_list_which_is_then_not_trusted() -> Result<()> {
-    let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
-    create(&old, "books", [7]).await?;
-    run(&old, &format!("archive on books {place}"))?;
-    settle(&old).await?;
-    old.stop(1)?;
-
-    old.run_program(cluster_tests::tools::release_0_15()?);
-    old.restart(1)?;
-    old.wait_for_leader().await?;
-    let mut http = http(&old);
-    http.ok("DELETE /db/books/archive", "").await?;
-    insert(&old, "books", [8]).await?;
-    insert(&old, "shop", [2]).await?;
-    wait_for("the archives", async || {
-        let all = http.ok("GET /archives", "").await?["archives"].take();
-        let all = all.as_array().context("archives")?;
-        Ok(all.iter().all(|it| it["lag_seconds"] == 0.0).then_some(()))
-    })
-    .await?;
-    old.kill(1)?;
-
-    let new = start_another().await?;
-    let all = format!("restore --all {place} --as-of latest --no-archives");
-    says(&new, &all, 1, &["books: its archive was off", "no list of this cluster's databases"])?;
-    assert_eq!(rows(&new, "shop").await?, [1, 2]);
-
-    // After the upgrade there is a list, but it lacks a database that only 0.15 has seen.
-    old.restart(1)?;
-    old.wait_for_leader().await?;
-    create(&old, "brief", [1]).await?;
-    run(&old, &format!("archive on brief {place}"))?;
-    run(&old, "archive off brief")?;
-    insert(&old, "brief", [2]).await?;
-    run(&old, "database drop brief")?;
-    old.stop(1)?;
-    old.run_program(program()?.to_owned());
-    restart(&mut old).await?;
-    old.kill(1)?;
-    says(&new, &format!("{all} --replace"), 1, &["brief: its archive was off"]).map(drop)
-}
-
 /// The archive of one database fails, and the others go on. Its old rows must not pass for current.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use cluster_tests::chaos::relay::{Link, Relay};
-use cluster_tests::tools::{last_release, release_0_15};
+use cluster_tests::tools::last_release;
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -143,20 +143,6 @@ async fn a_lost_answer_is_fetched_beside_the_last_release() -> Result<()> {
         start_mixed(last_release()?, older).await?.run("killed").await?;
     }
     Ok(())
-}
-
-/// A leader of 0.15 commits without storing an id, and dies. A repeat would write each row twice.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Quire 0.15"]
-async fn manual_0_15_commits_a_write_which_is_not_repeated() -> Result<()> {
-    start_mixed(release_0_15()?, 1).await?.run("older").await
-}
-
-/// The next leader runs 0.15. It would ignore the id, and write each row twice.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs Quire 0.15"]
-async fn manual_0_15_gets_no_repeat() -> Result<()> {
-    start_mixed(release_0_15()?, 3).await?.run("older").await
 }
 
 /// Without any fault, a client must not notice that a follower gives ids to its requests.

@@ -58,7 +58,7 @@ async fn check_levels(case: &Case) -> Result<()> {
 async fn the_level_follows_its_database_and_not_the_name() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     run(&cluster, &["database", "create", "shop"])?;
-    warned(&cluster.quire(&["reads", "lease", "shop"])?, "clients of 0.15")?;
+    warned(&cluster.quire(&["reads", "lease", "shop"])?, "can be stale")?;
     run(&cluster, &["database", "rename", "shop", "old"])?;
     run(&cluster, &["database", "create", "shop"])?;
     cluster.transfer(None).await?;

@@ -49,7 +49,7 @@ impl Holders {
 
 async fn granted(api: &Api, names: &BTreeSet<&str>) -> Result<(Identity, Vec<Listed>)> {
     let listed = unless_refused(sets::list(api, &DatabaseSet::all()).await)?;
-    let mut databases = listed.flatten().unwrap_or_default();
+    let mut databases = listed.unwrap_or_default();
     databases.retain(|it| names.contains(it.name.as_str()));
     Ok((Identity::read(api).await?, databases))
 }

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write as _};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use hyper::{Method, StatusCode};
+use hyper::Method;
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
@@ -18,7 +18,7 @@ use quire_client::{Client, Options, Schedule};
 use super::accounts::Accounts;
 use super::holders::Holders;
 use super::warn;
-use crate::api::{Api, Refused};
+use crate::api::Api;
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
@@ -98,12 +98,7 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     // An export of a new cluster must not replace the only copy of the old users.
     ensure!(is_piped || path.symlink_metadata().is_err(), "{name} exists: name another file");
     let accounts = api.get("/accounts").await?;
-    // A node of 0.14 has no encryption, and no route for it.
-    let is_unknown = |refused: &Refused| refused.status == StatusCode::NOT_FOUND;
-    let recipients = match recipients(api).await {
-        Err(error) if error.downcast_ref().is_some_and(is_unknown) => Vec::new(),
-        recipients => recipients?,
-    };
+    let recipients = recipients(api).await?;
     let holders = Holders::read(api, &Accounts::deserialize(&accounts)?).await?;
     let format = if holders.is_some() { FORMAT } else { 1 + u32::from(!recipients.is_empty()) };
     let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients, holders };

@@ -250,7 +250,7 @@ impl Copier<'_> {
             let identity: Identity = serde_json::from_value(answer).unwrap_or_default();
             header.is_imported = identity.is_imported == Some(true);
             header.lineage = identity.lineage;
-            header.restored_from = identity.restored_from.unwrap_or_default();
+            header.restored_from = identity.restored_from;
         }
         let progress = progress_bar(if self.shows_progress { dump.bytes() } else { 0 });
         let pieces =

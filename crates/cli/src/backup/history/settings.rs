@@ -379,10 +379,7 @@ impl<'a> Changes<'a> {
     /// Returns the request that gives a database or a set its archive.
     fn body_for(&self, pattern: &str, destination: &str, keep_seconds: u64) -> Json {
         let mut body = json!({ "destination": destination, "keep_seconds": keep_seconds });
-        // An earlier leader refuses a key that it does not know.
-        if let Some(seconds) = self.archived.interval_of(pattern)
-            && self.identity.restored_from.is_some()
-        {
+        if let Some(seconds) = self.archived.interval_of(pattern) {
             body["every_seconds"] = seconds.into();
         }
         body

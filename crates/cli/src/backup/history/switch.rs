@@ -14,7 +14,7 @@ use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
 use crate::backup::statuses::{Archives, SYSTEM, Status, route_of, show_keep};
-use crate::data::sets::{self, Which, progress_bar, some_of};
+use crate::data::sets::{Which, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
 
 /// Longest wait for the backup of `renew`.
@@ -36,16 +36,10 @@ impl Which {
         }
     }
 
-    /// Returns the route for these archives. Fails if the leader has none.
-    async fn route(&self, api: &Api) -> Result<String> {
+    fn route(&self) -> String {
         match self {
-            Which::One(name) => Ok(format!("/db/{name}/archive")),
-            Which::Set(set) => {
-                if !set.is_all() {
-                    sets::check_leader_over_http(api).await?;
-                }
-                Ok(route_of(set))
-            }
+            Which::One(name) => format!("/db/{name}/archive"),
+            Which::Set(set) => route_of(set),
         }
     }
 }
@@ -105,7 +99,7 @@ pub(super) async fn turn_on(
         }
         Which::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
     }
-    let route = which.route(api).await?;
+    let route = which.route();
     let mut answer = api.call(Method::PUT, &format!("{route}?keep_history"), body.clone()).await?;
 
     let mut only_shortens = false;
@@ -217,8 +211,8 @@ async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Ar
         }
         if settled == all.len() {
             progress.finish_and_clear();
-            // The settings that were just changed belong into the archive too. A leader of 0.15
-            // refuses this name, and writes them within a second.
+            // The settings that were just changed belong into the archive too. If this request
+            // fails, the leader writes them within a second.
             let _ = api.call(Method::POST, &format!("/db/{SYSTEM}/archive"), Json::Null).await;
 
             let mut names = Vec::new();
@@ -244,7 +238,7 @@ pub(super) async fn renew(api: &Api, name: &DatabaseName) -> Result<()> {
 }
 
 pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
-    warn(&api.call(Method::DELETE, &which.route(api).await?, Json::Null).await?);
+    warn(&api.call(Method::DELETE, &which.route(), Json::Null).await?);
     let pattern = which.in_words();
     let later = match which {
         Which::Set(set) if set.is_all() => {

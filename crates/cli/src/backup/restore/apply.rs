@@ -199,13 +199,12 @@ impl<'a> Applier<'a> {
         let args = self.request.args;
         let identity = &self.running.identity;
         let is_trial = args.dry_run || args.no_archives;
-        let records_them = identity.restored_from.is_some();
         let is_own = |it: &&Predecessor| identity.continues(&it.cluster);
         let noted =
             |it: &Predecessor| Predecessor { is_partial: report.has_failures(), ..it.clone() };
         let all: Vec<_> =
             self.source.predecessors.iter().filter(|it| !is_own(it)).map(noted).collect();
-        if is_trial || !records_them || all.is_empty() || identity.continues(&self.source.cluster) {
+        if is_trial || all.is_empty() || identity.continues(&self.source.cluster) {
             return Ok(());
         }
 

@@ -114,7 +114,7 @@ impl Present {
 
 async fn list(api: &Api, client: &Client) -> Result<impl Iterator<Item = (String, Present)>> {
     let all = DatabaseSet::all();
-    let listed = match unless_refused(sets::list(api, &all).await)?.flatten() {
+    let listed = match unless_refused(sets::list(api, &all).await)? {
         Some(listed) => listed,
         None => list_one_by_one(client, &all).await?,
     };

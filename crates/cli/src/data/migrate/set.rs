@@ -57,7 +57,7 @@ pub(super) async fn run(
     // A name may get another database, and a database another name. Either needs another visit.
     let mut visited: BTreeSet<(DatabaseId, String)> = BTreeSet::new();
     for pass in 1.. {
-        let mut tenants = sets::tenants(&api, set).await?;
+        let mut tenants = sets::list(&api, set).await?;
         if tenants.is_empty() && pass == 1 {
             return Err(sets::no_match(set));
         }
@@ -139,7 +139,7 @@ impl std::fmt::Display for Tally {
 pub(super) async fn status(args: &MigrateArgs, set: &DatabaseSet, folder: &Folder) -> Result<()> {
     let api = args.cluster.api();
     let client = connect(args)?;
-    let tenants = sets::tenants(&api, set).await?;
+    let tenants = sets::list(&api, set).await?;
     if tenants.is_empty() {
         return Err(sets::no_match(set));
     }

@@ -132,7 +132,7 @@ impl<'a> Sources<'a> {
             return Ok(None);
         };
         let listed = unless_refused(sets::list(&self.api, &DatabaseSet::all()).await)?;
-        Ok(Some(Running { identity, databases: listed.flatten().unwrap_or_default() }))
+        Ok(Some(Running { identity, databases: listed.unwrap_or_default() }))
     }
 
     /// Adds the subjects of the databases that continue `state`, and their ids to `read`. Returns

@@ -140,21 +140,6 @@ fn parameter(value: &Value) -> Box<dyn ToSql + '_> {
     }
 }
 
-/// For programs with their own rusqlite 0.41. The trait has another form from 0.44 on.
-#[cfg(rusqlite_0_41)]
-impl ToSql for Value {
-    fn to_sql(&self) -> rusqlite::Result<rusqlite::types::ToSqlOutput<'_>> {
-        Ok(rusqlite::types::ToSqlOutput::Borrowed(match self {
-            Value::Null => ValueRef::Null,
-            Value::Integer(number) => ValueRef::Integer(*number),
-            Value::Real(number) => ValueRef::Real(*number),
-            Value::Text(text) => ValueRef::Text(text.as_bytes()),
-            Value::Blob(blob) => ValueRef::Blob(blob),
-        }))
-    }
-}
-
-#[allow(clippy::useless_conversion, reason = "the type depends on the version of rusqlite")]
 fn code_of(error: &ffi::Error) -> i32 {
     error.extended_code.into()
 }

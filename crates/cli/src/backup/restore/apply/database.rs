@@ -215,7 +215,7 @@ impl Applier<'_> {
         let check = !args.no_check;
         let target =
             ImportTarget { name: name.into(), page_size, pages, replace: args.replace, check };
-        let mark = self.mark_of(saved);
+        let mark = Self::mark_of(saved);
         let restored = Restored { digest, mark: &mark, shows_progress: self.request.is_one() };
         // The check comes after the last page, just before the database is replaced.
         let next = async || {
@@ -247,10 +247,7 @@ impl Applier<'_> {
     }
 
     /// Returns what tells the leader which database the import continues.
-    fn mark_of(&self, saved: &Saved) -> String {
-        if self.running.identity.restored_from.is_none() {
-            return String::new();
-        }
+    fn mark_of(saved: &Saved) -> String {
         format!("?restore={},{}", saved.mark, saved.lineage.as_deref().unwrap_or_default())
     }
 

@@ -60,7 +60,7 @@ impl<'a> Planner<'a, '_> {
 
     /// Finds what an earlier `--only-missing` has left, once this cluster has its own backups there.
     pub(super) fn find_left_behind(&self) -> Vec<Doubt> {
-        let predecessors = self.running.identity.restored_from.iter().flatten();
+        let predecessors = self.running.identity.restored_from.iter();
         let partial = Vec::from_iter(predecessors.filter(|it| it.is_partial).map(|it| &it.cluster));
         let is_left = |(cluster, name): &&(String, String)| {
             self.request.args.only_missing

@@ -44,7 +44,7 @@ impl Planner<'_, '_> {
     fn is_new(&self, saved: &Saved) -> bool {
         let identity = &self.running.identity;
         let cluster = saved.cluster.as_deref().unwrap_or_default();
-        let mut predecessors = identity.restored_from.iter().flatten();
+        let mut predecessors = identity.restored_from.iter();
         !identity.continues(cluster)
             && !predecessors.any(|it| it.cluster == cluster && !it.is_partial)
     }

@@ -1,0 +1,131 @@
+//! Members that run a release before [`Release::OLDEST`]. They may ignore what this node relies on.
+//!
+//! *Invariant*: only a directory's first start with this release fails for such a member. Later
+//! the node only reports it. Otherwise one returning spare could end the quorum.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use tokio::time::{sleep, timeout};
+
+use crate::member::{Concern, Description, Member, Release};
+use crate::raft::calls::{CallClient, CallError};
+use crate::raft::connection::Identity;
+use crate::raft::messages::{Inquiry, PeerRequest, Question};
+use quire_base::{MemberInfo, NodeId};
+use quire_client::Dial;
+use quire_disk::Disk;
+
+use super::error::{NodeError, failed};
+use super::offline::Offline;
+use super::startup::identity::StoredIdentity;
+
+/// File with the release that has last started in the directory.
+const PATH: &str = "release";
+
+/// Time for a connection to a member, and for all its answers.
+const ANSWERS_MAX: Duration = Duration::from_secs(3);
+
+const ASK_EVERY: Duration = Duration::from_secs(5);
+
+fn own_line() -> String {
+    format!("{}\n", Release::OWN)
+}
+
+fn is_first_start(disk: &dyn Disk) -> bool {
+    !quire_disk::read_all(disk, PATH).is_ok_and(|line| line == own_line().as_bytes())
+}
+
+/// Fails at a directory's first start with this release, if an outdated member answers.
+pub(super) async fn check(
+    disk: &Arc<dyn Disk>,
+    stored: &StoredIdentity,
+    dialer: &Arc<dyn Dial>,
+) -> Result<(), NodeError> {
+    if !is_first_start(&**disk) {
+        return Ok(());
+    }
+    // A new directory lists no members, and a damaged log is repaired later.
+    let Ok(Offline { mut listed, .. }) = Offline::look_at(disk.clone()) else { return Ok(()) };
+    listed.retain(|member| member.id != stored.id);
+
+    let asker = Identity::new(stored.id, stored.cluster_id());
+    let outdated = ask_all(&listed, &asker, dialer).await.outdated;
+    complaint(&outdated).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
+}
+
+/// Records that this release has started in the directory.
+pub(super) fn record_start(disk: &dyn Disk) -> Result<(), NodeError> {
+    if !is_first_start(disk) {
+        return Ok(());
+    }
+    quire_disk::replace(disk, PATH, own_line().as_bytes()).map_err(failed(PATH))
+}
+
+/// Keeps [`Concern::Release`] up to date. A member is asked until it has shown a current release.
+pub(super) async fn keep(member: Arc<Member>, identity: Arc<Identity>, dialer: Arc<dyn Dial>) {
+    let mut current = BTreeSet::from([identity.node()]);
+    loop {
+        sleep(ASK_EVERY).await;
+        let mut members = member.core().view().members;
+        current.retain(|id| *id == identity.node() || members.iter().any(|it| it.id == *id));
+        members.retain(|it| !current.contains(&it.id));
+
+        let answers = ask_all(&members, &identity, &dialer).await;
+        current.extend(answers.current);
+        let text = complaint(&answers.outdated);
+        if let Some(text) = text.as_ref().filter(|_| !member.concerns().has(Concern::Release)) {
+            tracing::warn!("{text}");
+        }
+        member.concerns().report(Concern::Release, text);
+    }
+}
+
+fn complaint(outdated: &[NodeId]) -> Option<String> {
+    let oldest = Release::OLDEST;
+    let id = outdated.first()?;
+    Some(format!("node {id} runs a release before {oldest}: upgrade all members to {oldest} first"))
+}
+
+/// The members that have answered.
+#[derive(Default)]
+struct Answers {
+    current: Vec<NodeId>,
+    outdated: Vec<NodeId>,
+}
+
+async fn ask_all(members: &[MemberInfo], asker: &Arc<Identity>, dialer: &Arc<dyn Dial>) -> Answers {
+    let ask = async |MemberInfo { id, address, .. }: &MemberInfo| {
+        let calls = CallClient::new(dialer.clone(), asker.clone(), *id, address.clone());
+        (*id, timeout(ANSWERS_MAX, is_outdated(&calls)).await)
+    };
+    let mut answers = Answers::default();
+    for (id, answer) in join_all(members.iter().map(ask)).await {
+        match answer {
+            Ok(Some(true)) => answers.outdated.push(id),
+            Ok(Some(false)) => answers.current.push(id),
+            Ok(None) | Err(_) => {}
+        }
+    }
+    answers
+}
+
+/// Returns `None` if the member does not answer.
+async fn is_outdated(calls: &CallClient) -> Option<bool> {
+    let ask = |kind: u8| calls.ask(PeerRequest::Call { kind, body: Bytes::new() }, ANSWERS_MAX);
+    let describe = async || Description::decode(&ask(Question::Describe as u8).await.ok()?).ok();
+    if describe().await?.release > Release::OLDEST {
+        return Some(false);
+    }
+
+    // Earlier releases describe themselves like 0.17, but do not know this question.
+    match ask(Inquiry::Disk as u8).await {
+        Ok(_) => Some(false),
+        // A node that is stopping refuses each question.
+        Err(CallError::Refused(_)) => describe().await.map(|_| true),
+        Err(_) => None,
+    }
+}
