@@ -839,17 +839,17 @@ fn find_program() -> Result<PathBuf> {
     let profile = if profile == "debug" { "dev" } else { profile };
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut cargo = Command::new(cargo);
-    // Cargo sets these variables for a test. The build script of `ring` watches them, so with them
-    // this build would compile `ring` and all above it again, and so would the next `cargo test`.
+    // A test has these variables, and build scripts watch them. With them, this build would compile
+    // `ring` and all above it again, and so would the next `cargo test`.
+    const OF_TEST: [&str; 4] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR", "RUSTC_BOOTSTRAP"];
     let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in names.filter(|it| it.starts_with("CARGO_PKG_") || it.starts_with("CARGO_MANIFEST_"))
-    {
+    for name in names.filter(|name| OF_TEST.iter().any(|start| name.starts_with(start))) {
         cargo.env_remove(name);
     }
+
     // With an example, Cargo chooses the features of `cargo test --workspace`, and so builds nothing
     // again.
     let built = cargo
-        .env_remove("RUSTC_BOOTSTRAP")
         .args(["build", "--quiet", "--workspace", "--bin=quire", "--example=failover_writer"])
         .args(["--profile", profile])
         .arg("--target-dir")
