@@ -172,7 +172,9 @@ tests:
       - {series: 'quire_concerns{job="quire",instance="a",kind="checkpoints"}', values: 0x30}
       - {series: 'quire_concerns{job="quire",instance="b",cluster="x",kind="checkpoints"}', values: 1x30}
       - {series: 'quire_concerns{job="quire",instance="a",kind="build"}', values: 0x30}
+      - {series: 'quire_concerns{job="quire",instance="a",kind="release"}', values: 0x30}
       - {series: 'quire_concerns{job="quire",instance="b",cluster="x",kind="build"}', values: 1x30}
+      - {series: 'quire_concerns{job="quire",instance="b",cluster="x",kind="release"}', values: 1x30}
       - {series: 'quire_concerns{job="quire",instance="a",kind="copied"}', values: 0x30}
       - {series: 'quire_concerns{job="quire",instance="b",cluster="x",kind="copied"}', values: 1x30}
       - {series: 'quire_concerns{job="quire",instance="a",kind="backups"}', values: 0x30}
@@ -201,6 +203,7 @@ tests:
           - {labels: '{alertname="QuireWritesLost",cluster="x"}', value: 1}
           - {labels: '{alertname="QuireCheckpointsFail",cluster="x"}', value: 1}
           - {labels: '{alertname="QuireBuildIncomplete",cluster="x"}', value: 1}
+          - {labels: '{alertname="QuireMemberOutdated",cluster="x"}', value: 1}
           - {labels: '{alertname="QuireCopyUnconfirmed",cluster="x"}', value: 1}
           - {labels: '{alertname="QuireBackupFails",cluster="x"}', value: 1}
           - {labels: '{alertname="QuireArchiveNeedsAttention",cluster="x"}', value: 1}
