@@ -179,6 +179,27 @@ async fn the_history_from_before_a_recovery_is_found() -> Result<()> {
     Ok(())
 }
 
+/// Each recovery begins a new line with the same version. They are one history.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_database_that_is_idle_through_recoveries_has_one_past() -> Result<()> {
+    let (mut cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
+    let mut times = Vec::new();
+    for _ in 0..2 {
+        times.push(moment().await);
+        settle(&cluster).await?;
+        cluster.stop(1)?;
+        times.push(moment().await);
+        recover(&mut cluster).await?;
+    }
+    insert(&cluster, "shop", [2]).await?;
+
+    for (at, time) in times.iter().enumerate() {
+        run(&cluster, &format!("restore shop --as-of {time} --into then{at}"))?;
+        assert_eq!(rows(&cluster, &format!("then{at}")).await?, [1]);
+    }
+    Ok(())
+}
+
 /// The place takes no more files, as a full disk. What it has can still be read, without a wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {

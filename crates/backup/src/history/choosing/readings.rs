@@ -316,14 +316,13 @@ pub(crate) async fn readings<'a>(
             .iter()
             .any(|next| line.meets(next) && has_same_name(next) && ms < next.first_ms());
         let is_open = last.iter().any(|it| it.name == line.name);
-        let is_found =
-            found.iter().any(|it| it.line.name == line.name && it.version == line.last_version());
-        if (is_unchanged || is_open) && !is_found {
-            found.push(Choice {
-                is_past_end: !is_unchanged,
-                unseen_ms: Some(line.end_ms()..=ms),
-                ..Choice::last(line)
-            });
+        let unseen_ms = Some(line.end_ms()..=ms);
+        let choice = Choice { is_past_end: !is_unchanged, unseen_ms, ..Choice::last(line) };
+
+        // Several lines in a row may have that one version.
+        if (is_unchanged || is_open) && !found.iter().any(|it| choice.equals(it)) {
+            found.retain(|it| !(is_unchanged && it.equals(&choice)));
+            found.push(choice);
         }
     }
     Ok(found)
