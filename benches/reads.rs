@@ -17,8 +17,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace, Value,
-    ValueRef, View,
+    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
+    TempSpace, Value, ValueRef, View,
 };
 use quire_base::codec::Reader;
 use quire_base::{DatabaseName, Randomness, SplitMix};
@@ -112,8 +112,13 @@ impl RowSink for Length {
 impl Quire {
     fn run(&self, connection: &Connection, sql: &str, params: &[Value]) -> usize {
         let mut sink = Length::default();
-        let ran = connection.try_short(sql, params, Surplus::Refused, &self.cancel, &mut sink);
-        ran.expect("quick").expect(sql);
+        let ran = connection.execute(
+            Invocation::new(sql, params, Surplus::Refused),
+            Budget::Short,
+            &self.cancel,
+            &mut sink,
+        );
+        ran.expect(sql);
         sink.0
     }
 }
@@ -154,7 +159,14 @@ impl Fixture {
         writer.link().allow_write(true);
         let run = |sql: &str, params: &[Value]| {
             let mut sink = Length::default();
-            writer.run(sql, params, Surplus::Refused, &Cancel::default(), &mut sink).expect(sql);
+            writer
+                .execute(
+                    Invocation::new(sql, params, Surplus::Refused),
+                    Budget::Unlimited,
+                    &Cancel::default(),
+                    &mut sink,
+                )
+                .expect(sql);
         };
         run(SCHEMA, &[]);
         for first in (1..=ROWS).step_by(ROWS_AT_ONCE as usize) {

@@ -26,9 +26,9 @@ pub mod raft {
 pub mod sqlite {
     pub use crate::sqlite::connection::{Counters, Described};
     pub use crate::sqlite::{
-        AllRows, BatchStatement, Cancel, Columns, Connection, ConnectionOptions, Delivery, Ran,
-        Request, Retention, RowSink, SqlError, Stored, Surplus, TempSpace, TimeLimit, Value,
-        ValueRef, View, fail_allocation, set_thread_clock,
+        AllRows, BatchStatement, Budget, Cancel, Columns, Connection, ConnectionOptions, Delivery,
+        Invocation, Ran, Request, Retention, RowSink, SqlError, Statements, Stored, Surplus,
+        TempSpace, TimeLimit, Value, ValueRef, View, fail_allocation, set_thread_clock,
     };
 }
 

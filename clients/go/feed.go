@@ -73,7 +73,6 @@ func (f *Feed) ReadBackward(
 ) (BackwardPage, error) {
 	c := f.newRead(Selection{Query: query})
 	c.options.Del("after")
-	// A node of 0.15 would ignore order, but it refuses before.
 	c.options.Set("order", "desc")
 	c.options.Set("before", string(before.orStart()))
 	if limit != 0 {

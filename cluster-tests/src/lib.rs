@@ -18,6 +18,8 @@ pub mod drills;
 #[path = "../../tests/common/trio.rs"]
 #[allow(missing_docs)]
 pub mod memory;
+mod ports;
+mod program;
 pub mod raw;
 pub mod sim;
 pub mod soak;
@@ -26,25 +28,23 @@ pub mod storage;
 pub mod tier;
 pub mod timeline;
 pub mod tools;
+mod wait;
 
 use std::fs::{File, OpenOptions};
-use std::net::TcpListener;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quire_client::{self, Client, NodeInfo};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::chaos::relay::Relay;
-
-/// Timeout of [`wait_for`] and of most other waits. It is long because the machine may be busy.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub use ports::{free_address, free_ports};
+pub use program::program;
+pub use wait::{PATIENCE, wait_for};
 
 /// Limit of clusters that one test program runs at a time. More would overload the machine.
 const CLUSTERS_MAX: usize = 4;
@@ -760,107 +760,9 @@ pub fn quire_on(servers: &str, arguments: &[&str]) -> Result<Output> {
     Ok(command.stdin(Stdio::null()).output()?)
 }
 
-/// Repeats `condition` until it returns a value. Returns an error after [`PATIENCE`].
-pub async fn wait_for<T>(
-    what: &str,
-    mut condition: impl AsyncFnMut() -> Result<Option<T>>,
-) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(answer) = condition().await? {
-            return Ok(answer);
-        }
-        if Instant::now() > deadline {
-            bail!("timed out after {} s while waiting for {what}", PATIENCE.as_secs());
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 pub async fn leader_known_to(address: &str) -> Option<String> {
     let answer = quire_cli::ask::leader(address, Duration::from_secs(2)).await;
     Some(answer.ok()??.address)
-}
-
-/// Ports for nodes, below the range that Linux uses for outgoing connections.
-const PORTS: Range<u16> = 10_000..32_000;
-
-/// Limit of attempts to find free ports.
-const PORT_TRIES_MAX: usize = 10_000;
-
-/// Returns an address at which no process listens.
-pub fn free_address() -> Result<String> {
-    let port = free_ports(1)?.pop().context("a free port")?;
-    Ok(format!("127.0.0.1:{port}"))
-}
-
-/// Returns `count` consecutive free ports from `PORTS`. By default, Linux does not assign these
-/// ports, so no outgoing connection takes one of them before the node has bound it.
-pub fn free_ports(count: usize) -> Result<Vec<u16>> {
-    static TRIED: AtomicU32 = AtomicU32::new(0);
-    // Each test program starts its search at a different port.
-    let first = std::process::id().wrapping_mul(101);
-    let is_free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    for _ in 0..PORT_TRIES_MAX {
-        // The shared counter gives concurrent tests different ports.
-        let next = first.wrapping_add(TRIED.fetch_add(u32::try_from(count)?, Ordering::Relaxed));
-        let next = u16::try_from(next % u32::from(PORTS.end - PORTS.start))?;
-        let ports: Vec<u16> = (PORTS.start + next..).take(count).collect();
-        if ports.iter().all(is_free) {
-            return Ok(ports);
-        }
-    }
-    bail!("no {count} free ports in a row in {PORTS:?}")
-}
-
-pub fn program() -> Result<&'static Path> {
-    static PROGRAM: OnceLock<Result<PathBuf, String>> = OnceLock::new();
-    match PROGRAM.get_or_init(|| find_program().map_err(|error| format!("{error:#}"))) {
-        Ok(path) => Ok(path),
-        Err(error) => Err(anyhow!("cannot find or build the quire program: {error}")),
-    }
-}
-
-fn find_program() -> Result<PathBuf> {
-    if let Some(path) = std::env::var_os("QUIRE_BIN") {
-        let path = PathBuf::from(path);
-        return if path.is_file() { Ok(path) } else { Err(anyhow!("QUIRE_BIN is {path:?}")) };
-    }
-    // The running executable is TARGET/PROFILE/deps/TEST or TARGET/PROFILE/cluster-tests. The
-    // tested program is TARGET/PROFILE/quire, and Cargo builds it only if needed.
-    let test = std::env::current_exe()?;
-    let profile_dir = test
-        .ancestors()
-        .skip(1)
-        .find(|dir| !dir.ends_with("deps"))
-        .context("where the tests are")?;
-    let profile = profile_dir.file_name().and_then(|name| name.to_str()).unwrap_or("debug");
-    let target = profile_dir.parent().context("where the tests are")?;
-    let profile = if profile == "debug" { "dev" } else { profile };
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut cargo = Command::new(cargo);
-    // A test has these variables, and build scripts watch them. With them, this build would compile
-    // `ring` and all above it again, and so would the next `cargo test`.
-    const OF_TEST: [&str; 4] = ["CARGO_PKG_", "CARGO_MANIFEST_", "OUT_DIR", "RUSTC_BOOTSTRAP"];
-    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
-    for name in names.filter(|name| OF_TEST.iter().any(|start| name.starts_with(start))) {
-        cargo.env_remove(name);
-    }
-
-    // With an example, Cargo chooses the features of `cargo test --workspace`, and so builds nothing
-    // again.
-    let built = cargo
-        .args(["build", "--quiet", "--workspace", "--bin=quire", "--example=failover_writer"])
-        .args(["--profile", profile])
-        .arg("--target-dir")
-        .arg(target)
-        .current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
-        .status();
-    let path = profile_dir.join("quire");
-    match built {
-        Ok(status) if status.success() && path.is_file() => Ok(path),
-        _ => bail!("{path:?} could not be built; set QUIRE_BIN to a program"),
-    }
 }
 
 /// Compiles the Rust code of docs/rust.md as a doctest.

@@ -88,7 +88,7 @@ impl World {
         let disk = Arc::new(FakeDisk::unrecorded());
         disk.create_dir("databases").expect("a directory");
         let place = Place { index: 1, ordinal: 0 };
-        let store = Store::open(disk, 1, name, PAGE_SIZE, Point::default(), place);
+        let store = Store::alone(disk, 1, name, PAGE_SIZE, Point::default(), place);
         let mut world = World { store, pages: Vec::new(), index: 1, given: Vec::new() };
         let mut first = Made { header: world.header(4), changes: Vec::new() };
         for number in 1..=4_u8 {

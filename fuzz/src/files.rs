@@ -3,13 +3,13 @@
 use std::io::BufReader;
 
 use quire_base::sql;
+use quire_base::text::Reader;
 use quire_cli::data::files::column::Column;
 use quire_cli::data::files::plan::Options;
 use quire_cli::data::files::remarks::Severity;
 use quire_cli::data::files::statements::{self, Part};
 use quire_cli::data::files::{csv, dialects, json};
 use quire_client::Value;
-use quire_text::Reader;
 
 use super::Input;
 
@@ -78,7 +78,7 @@ fn any_file(bytes: &[u8], input: &mut Input<'_>) {
         ..Options::default()
     };
     let rows = read(bytes, is_csv, table, &options);
-    if let Ok(text) = quire_text::decode(bytes) {
+    if let Ok(text) = quire_base::text::decode(bytes) {
         let units = [0xFEFF].into_iter().chain(text.encode_utf16());
         let twin: Vec<u8> = units.flat_map(u16::to_be_bytes).collect();
         assert_eq!(read(&twin, is_csv, table, &options), rows);

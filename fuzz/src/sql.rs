@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use quire::internal::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
-    TimeLimit, ValueRef, View,
+    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
+    TempSpace, TimeLimit, ValueRef, View,
 };
 use quire_base::codec::Reader;
 use quire_base::{Clock, DatabaseName, sql};
@@ -175,7 +175,7 @@ fn store(disk: &FakeDisk) -> Arc<Store> {
     disk.create_dir("databases").expect("a directory");
     let name = DatabaseName::new("db").expect("a name");
     let place = Place { index: 1, ordinal: 0 };
-    Store::open(Arc::new(disk.clone()), 1, name, 1024, Point::default(), place)
+    Store::alone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), place)
 }
 
 fn connect(store: &Arc<Store>, space: &Arc<TempSpace>, view: View, shared: bool) -> Connection {
@@ -206,7 +206,12 @@ impl World {
             let cancel = Cancel::default();
             world
                 .writer
-                .run(statement, &[], Surplus::Kept, &cancel, &mut rows)
+                .execute(
+                    Invocation::new(statement, &[], Surplus::Kept),
+                    Budget::Unlimited,
+                    &cancel,
+                    &mut rows,
+                )
                 .expect("the schema");
         });
         world.commit();
@@ -227,10 +232,20 @@ impl World {
             if described
                 .is_ok_and(|described| described.readonly && !described.needs_own_connection)
             {
-                let _ = shared.run(statement, &[], Surplus::Kept, &cancel, &mut looked);
+                let _ = shared.execute(
+                    Invocation::new(statement, &[], Surplus::Kept),
+                    Budget::Unlimited,
+                    &cancel,
+                    &mut looked,
+                );
             }
             let mut looked = Looked { rows: 0 };
-            let _ = world.writer.run(statement, &[], Surplus::Kept, &cancel, &mut looked);
+            let _ = world.writer.execute(
+                Invocation::new(statement, &[], Surplus::Kept),
+                Budget::Unlimited,
+                &cancel,
+                &mut looked,
+            );
             assert_eq!(Outside::look(sandbox), *outside, "a file: {statement}");
             world.check_attached(statement);
         });
@@ -242,7 +257,16 @@ impl World {
         let mut rows = Rows::default();
         let sql = "SELECT name, file FROM pragma_database_list WHERE name <> 'main'";
         let cancel = Cancel::default();
-        if self.writer.run(sql, &[], Surplus::Kept, &cancel, &mut rows).is_ok() {
+        if self
+            .writer
+            .execute(
+                Invocation::new(sql, &[], Surplus::Kept),
+                Budget::Unlimited,
+                &cancel,
+                &mut rows,
+            )
+            .is_ok()
+        {
             for row in rows.0 {
                 assert!(row[1].is_empty() || row[1] == "Null", "attached: {row:?} by {statement}");
             }
@@ -279,8 +303,14 @@ impl World {
         let mut rows = Rows::default();
         let cancel = Cancel::default();
         // An error is tolerated: the integrity check may exceed the connection's time limit.
-        let ran =
-            reader.run("PRAGMA integrity_check", &[], Surplus::Kept, &cancel, &mut rows).map(drop);
+        let ran = reader
+            .execute(
+                Invocation::new("PRAGMA integrity_check", &[], Surplus::Kept),
+                Budget::Unlimited,
+                &cancel,
+                &mut rows,
+            )
+            .map(drop);
         let bad: Vec<&str> =
             rows.0.iter().map(|row| row[0].as_str()).filter(|row| bad(row)).collect();
         assert!(bad.is_empty(), "{bad:?} {ran:?} after {sql}");

@@ -66,7 +66,7 @@ impl Caller {
     }
 
     pub(crate) fn is_token(text: &str) -> bool {
-        text.trim_start_matches(quire_text::is_invisible)
+        text.trim_start_matches(quire_base::text::is_invisible)
             .split_once('_')
             .is_some_and(|(start, _)| start == TOKEN)
     }
@@ -74,7 +74,7 @@ impl Caller {
 
 /// Removes the blanks and marks that a token has from its file. Clients of all languages send them.
 fn bare(token: &str) -> &str {
-    token.trim_matches(|c: char| c.is_whitespace() || quire_text::is_invisible(c))
+    token.trim_matches(|c: char| c.is_whitespace() || quire_base::text::is_invisible(c))
 }
 
 /// Makes a token or an invitation: `KIND_ID_SECRET`.

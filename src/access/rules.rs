@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Serialize;
 use subtle::ConstantTimeEq as _;
 
 use quire_base::phrases::{NOT_AUTHORIZED, PLAIN_TEXT};
 use quire_base::{NodeId, Permission};
+use quire_cli::api::answers::{self, Access};
 
 use super::caller::{Caller, Proof};
 use super::tables::{ALL, Tables, Token, User};
@@ -67,22 +67,6 @@ pub(crate) struct Rules {
 }
 
 /// A user as operators see it.
-#[derive(Serialize)]
-pub(crate) struct ListedUser<'a> {
-    name: &'a str,
-    has_password: bool,
-    roles: BTreeMap<&'a str, &'static str>,
-    tokens: Vec<ListedToken<'a>>,
-}
-
-#[derive(Serialize)]
-struct ListedToken<'a> {
-    id: &'a str,
-    database: Option<&'a str>,
-    role: Option<&'static str>,
-    expires: Option<i64>,
-}
-
 impl Rules {
     /// Returns the rules of a member that has read none yet.
     pub(super) fn unknown() -> Rules {
@@ -200,23 +184,26 @@ impl Rules {
         (roles.collect(), tokens.map(|(id, _)| id.clone()).collect())
     }
 
-    pub(crate) fn users(&self) -> Vec<ListedUser<'_>> {
-        let mut tokens: BTreeMap<&str, Vec<ListedToken<'_>>> = BTreeMap::new();
+    pub(crate) fn users(&self) -> Vec<answers::User> {
+        let mut tokens: BTreeMap<&str, Vec<answers::Token>> = BTreeMap::new();
         for (id, Token { user, database, role, expires, .. }) in &self.tables.tokens {
-            let (database, role) = (database.as_deref(), role.map(Permission::name));
-            tokens.entry(user).or_default().push(ListedToken {
-                id,
-                database,
-                role,
+            tokens.entry(user).or_default().push(answers::Token {
+                id: id.clone(),
+                database: database.clone(),
+                role: role.map(|role| role.name().to_owned()),
                 expires: *expires,
             });
         }
-        let users = self.tables.users.iter().map(|(name, user)| ListedUser {
-            name,
+        let users = self.tables.users.iter().map(|(name, user)| answers::User {
+            name: name.clone(),
             has_password: user.password.is_some(),
-            roles: user.grants.iter().map(|(on, role)| (on.as_str(), role.name())).collect(),
+            roles: user.grants.iter().map(|(on, role)| (on.clone(), role.name().into())).collect(),
             tokens: tokens.remove(name.as_str()).unwrap_or_default(),
         });
         users.collect()
+    }
+
+    pub(crate) fn access(&self) -> Access {
+        if self.is_open() { Access::Open } else { Access::Users }
     }
 }

@@ -1,4 +1,4 @@
-//! [`Inquiry::Disk`]: one member asks another to prove that its disk works, and tells whether its
+//! [`Question::Disk`]: one member asks another to prove that its disk works, and tells whether its
 //! own is stalled. Heartbeats prove nothing, because they need no disk.
 
 use std::time::Duration;
@@ -6,8 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Shared;
-use crate::raft::calls::CallError;
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use quire_base::NodeId;
 
 /// Time in which a disk must finish its probe.
@@ -41,17 +40,13 @@ impl DiskState {
 }
 
 impl Shared {
-    /// Returns `None` if the member does not answer.
+    /// Returns `None` if the member does not answer, or is starting or stopping.
     pub(super) async fn ask_about_disk(&self, id: NodeId) -> Option<DiskState> {
         let address = self.listed(id)?.address;
         let own = if self.disk_watch.is_stalled() { DiskState::Hangs } else { DiskState::Works };
         let body = own.encode();
-        match self.network.inquire_with(id, &address, Inquiry::Disk, body, ANSWER_MAX).await {
-            Ok(answer) => DiskState::decode(&answer),
-            // A member of 0.16 or earlier cannot tell, and must still be able to take over.
-            Err(CallError::Refused(_)) => Some(DiskState::Works),
-            Err(_) => None,
-        }
+        let answer = self.network.call(id, &address, Question::Disk, body, ANSWER_MAX).await;
+        DiskState::decode(&answer.ok()?)
     }
 
     pub(super) async fn test_own_disk(&self) -> DiskState {

@@ -22,8 +22,8 @@ use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
 use super::membership::{JoinAnswer, Membership, Past};
 use super::{
-    Archiving, Concerns, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership,
-    MemberOptions, Reads, Shared,
+    Archiving, Concerns, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
+    Shared,
 };
 use crate::metrics::Metrics;
 use crate::raft::lease::LeaseGuard;
@@ -46,7 +46,6 @@ pub(crate) struct MemberParts {
     pub catalog: Arc<Catalog>,
     pub space: Arc<TempSpace>,
     pub memory: Arc<Memory>,
-    pub options: MemberOptions,
     /// Wakes the task that checks the leadership and allows writes again. The state machine
     /// notifies it when an entry has stopped a database's writes, or when a repair has ended.
     pub disturbed: Arc<Notify>,
@@ -81,7 +80,7 @@ impl Member {
     /// Starts a member. Its tasks run on the caller's runtime. Only the task that confirms the
     /// leadership for reads runs on the clients' runtime.
     pub(crate) fn start(parts: MemberParts, config: Config, disk_watch: DiskWatch) -> Arc<Member> {
-        let MemberParts { id, env, core, log, network, catalog, options, memory, .. } = parts;
+        let MemberParts { id, env, core, log, network, catalog, memory, .. } = parts;
         let (metrics, concerns) = (Metrics::default(), Concerns::default());
         let syncs = metrics.log_fsync_duration_seconds.clone();
         let on_sync = move |took: Duration| syncs.observe(took.as_secs_f64());
@@ -93,7 +92,6 @@ impl Member {
             log,
             network,
             catalog,
-            options,
             config,
             metrics,
             memory,
@@ -179,7 +177,6 @@ impl Member {
         &self.reads.waivers
     }
 
-    /// Settings of the node. A setting that [`MemberOptions`] has is read from there instead.
     pub(crate) fn config(&self) -> &Config {
         &self.shared.config
     }
@@ -209,10 +206,6 @@ impl Member {
         &self.shared.env
     }
 
-    pub fn options(&self) -> &MemberOptions {
-        &self.shared.options
-    }
-
     pub fn metrics(&self) -> &Metrics {
         &self.shared.metrics
     }
@@ -229,7 +222,6 @@ impl Member {
         &self.shared.core
     }
 
-    #[doc(hidden)]
     pub fn log(&self) -> &Log {
         &self.shared.log
     }
@@ -294,7 +286,7 @@ impl Member {
         /// Returns how many times the proposer has checked a database for new deltas.
         pub fn proposer_looks(&self) -> u64;
         /// Returns why this member would refuse a handover of leadership, if it would.
-        pub fn why_unfit(&self) -> Option<&'static str>;
+        pub(crate) fn why_unfit(&self) -> Option<&'static str>;
         /// Returns true while this member avoids leadership because one of its copies is damaged.
         pub fn has_damaged_copy(&self) -> bool;
         /// Hands leadership to the voter `to`, or to any voter for 0, and waits until it leads.
@@ -307,21 +299,19 @@ impl Member {
 
     delegate! { reads:
         /// Confirms by a quorum that this node leads, and waits until earlier commits are applied.
-        pub async fn confirm_by_quorum(&self) -> Result<u64, Failure>;
+        pub(crate) async fn confirm_by_quorum(&self) -> Result<u64, Failure>;
         /// On the leader: does [`Member::confirm_by_quorum`] for a follower that wants to read.
-        pub async fn confirm_for_follower(&self) -> Result<u64, Failure>;
+        pub(crate) async fn confirm_for_follower(&self) -> Result<u64, Failure>;
         /// Waits a moment for the new leader, if the old one's process has just died.
         pub async fn outwait_election(&self);
         /// Answers [`Question::Term`].
-        pub fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
-        /// On a follower: has the leader confirm a read index, and waits until that is applied.
-        pub async fn confirm_by_leader(&self) -> Result<(), Failure>;
+        pub(crate) fn answer_term(&self) -> Result<Bytes, PeerRefusal>;
         /// Waits until this node may answer a read at `level`.
         pub async fn check_level(&self, level: Freshness) -> Result<(), Failure>;
         /// On a follower: waits a moment until all acknowledged writes are applied here.
-        pub async fn try_to_catch_up(&self);
+        pub(crate) async fn try_to_catch_up(&self);
         /// Waits until everything applied before the last stop is applied again.
-        pub async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure>;
+        pub(crate) async fn confirm_local(&self, staleness_max: Option<Duration>) -> Result<(), Failure>;
         /// Returns true while the leader's lease is valid, so that no other node can lead.
         pub fn lease_holds(&self) -> bool;
     }
@@ -329,14 +319,14 @@ impl Member {
     delegate! { databases:
         pub fn find_database(&self, name: &DatabaseName) -> Option<Arc<Database>>;
         /// Finds a database for reads at `level`.
-        pub async fn find_on_follower(&self, name: &DatabaseName, level: Freshness)
+        pub(crate) async fn find_on_follower(&self, name: &DatabaseName, level: Freshness)
             -> Result<Option<Arc<Database>>, Failure>;
         /// Opens a database on the leader. A missing database is created by a log entry.
         pub async fn open_database(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
         /// Opens a database on the leader. Fails if the database is missing.
-        pub async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
+        pub(crate) async fn open_existing(&self, name: &DatabaseName) -> Result<Arc<Database>, Failure>;
         /// Returns the holder and the waiting writers of each write slot.
-        pub fn write_slots(&self) -> Vec<SlotUse>;
+        pub(crate) fn write_slots(&self) -> Vec<SlotUse>;
         /// Closes the unused connections of writers. Blocks meanwhile.
         pub(crate) fn close_idle_writers(&self);
         /// Drops the cached databases and stops the log. Blocks until the log has stopped.
@@ -347,7 +337,7 @@ impl Member {
             -> Result<(), Failure>;
         pub async fn drop_database(&self, name: &DatabaseName) -> Result<(), Failure>;
         /// Opens the node's own database, and creates it if it is missing.
-        pub async fn open_system_database(&self) -> Result<Arc<Database>, Failure>;
+        pub(crate) async fn open_system_database(&self) -> Result<Arc<Database>, Failure>;
         /// Returns the database `name`, or an error that says that it is missing.
         pub async fn existing(&self, name: &DatabaseName) -> Result<Arc<Store>, Failure>;
         /// Creates the hidden database of an import, and returns its id.
@@ -356,7 +346,7 @@ impl Member {
         pub async fn import_pages(&self, id: DatabaseId, first: PageNo, pages: Bytes,
             cancel: &Cancel) -> Result<PageNo, Failure>;
         /// Drops the hidden database of an import.
-        pub async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure>;
+        pub(crate) async fn cancel_import(&self, id: DatabaseId) -> Result<(), Failure>;
     }
 
     delegate! { membership:
@@ -367,58 +357,55 @@ impl Member {
         /// Records the leader's report that this node was removed, or is a member.
         pub fn note_removed(&self, removed: bool);
         /// Returns an error if this node was removed.
-        pub fn check_belongs(&self) -> Result<(), Failure>;
+        pub(crate) fn check_belongs(&self) -> Result<(), Failure>;
         /// Answers [`Question::Describe`].
-        pub fn answer_describe(&self, promises: &[u8]) -> Bytes;
+        pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes;
         /// Answers [`Question::Ping`] with a random number that this node chose at its start.
-        pub fn answer_there(&self) -> Bytes;
+        pub(crate) fn answer_there(&self) -> Bytes;
         /// On the leader: admits a node as a member, or stores its new address.
-        pub async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer>;
+        pub(crate) async fn admit_node(&self, id: NodeId, past: Past, address: &str) -> Option<JoinAnswer>;
         /// Returns true if the applied membership contains the node.
-        pub async fn has_applied(&self, id: NodeId) -> bool;
+        pub(crate) async fn has_applied(&self, id: NodeId) -> bool;
         /// On the leader: stores its own new address in the membership.
-        pub async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
+        pub(crate) async fn move_self(&self, address: &str) -> Result<(), ChangeFailure>;
         /// Connects to member `id` at `address` from now on, even before the membership lists it.
-        pub async fn note_moved(&self, id: NodeId, address: &str);
+        pub(crate) async fn note_moved(&self, id: NodeId, address: &str);
         /// Adds a member as a spare, which has no vote.
-        pub async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
-        pub async fn assign_role(self: &Arc<Self>, id: NodeId, role: Role)
+        pub(crate) async fn add_member(&self, id: NodeId, address: &str) -> Result<(), ChangeFailure>;
+        pub(crate) async fn assign_role(self: &Arc<Self>, id: NodeId, role: Role)
             -> Result<(), ChangeFailure>;
         pub async fn remove_member(self: &Arc<Self>, id: NodeId) -> Result<(), ChangeFailure>;
         /// Makes `new` vote instead of `old`, and removes `old`. For `new` = 0, chooses a member.
-        pub async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure>;
+        pub(crate) async fn replace_member(&self, old: NodeId, new: NodeId) -> Result<(), ChangeFailure>;
         /// Before a stop: hands leadership over if another member can take it.
-        pub async fn leave_leadership(self: &Arc<Self>) -> bool;
+        pub(crate) async fn leave_leadership(self: &Arc<Self>) -> bool;
         /// Before a stop: asks the leader to make another member vote instead of this node.
-        pub async fn leave_role(&self, made_voter: bool, limit: Duration);
-        pub async fn answer_change(self: &Arc<Self>, from: NodeId, body: &[u8])
+        pub(crate) async fn leave_role(&self, made_voter: bool, limit: Duration);
+        pub(crate) async fn answer_change(self: &Arc<Self>, from: NodeId, body: &[u8])
             -> Result<Bytes, PeerRefusal>;
         /// Refuses new clients from now on, for the reason `why`.
         pub fn shut(&self, why: &str);
         pub(crate) fn shut_while_waiting(&self, why: &str);
-        pub fn admit_clients(&self);
+        pub(crate) fn admit_clients(&self);
         pub(crate) fn admit_clients_to(&self, name: DatabaseName, id: quire_base::DatabaseId);
         pub fn admits_clients(&self) -> bool;
         pub fn refusal_reason(&self) -> Option<String>;
-        pub fn note_joined(&self, id: NodeId);
         pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes;
     }
 
     /// Returns the reason why a rollout must not go on to the next member yet.
-    #[doc(hidden)]
     pub async fn why_not_rolled_out(&self) -> Option<String> {
         self.diagnosis.why_not_rolled_out(&self.reads).await
     }
 
     /// Returns the fault of another member for which a rollout must wait.
-    #[doc(hidden)]
-    pub fn why_no_restarts(&self) -> Option<String> {
+    pub(crate) fn why_no_restarts(&self) -> Option<String> {
         self.diagnosis.why_no_restarts()
     }
 
     delegate! { diagnosis:
         /// Notes that this node accepted an append from `leader`.
-        pub fn heard_leader(&self, leader: NodeId);
+        pub(crate) fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn note_stopping(&self);
         pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str;
@@ -439,7 +426,7 @@ impl Member {
     }
 
     delegate! { repair:
-        pub async fn answer_repair(&self, question: Question, body: &Bytes)
+        pub(crate) async fn answer_repair(&self, question: Question, body: &Bytes)
             -> Result<Bytes, PeerRefusal>;
     }
 }

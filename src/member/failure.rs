@@ -70,6 +70,14 @@ pub enum Failure {
 }
 
 impl Failure {
+    /// Returns the index of the statement at which a batch has failed.
+    pub(crate) fn batch_index(&self) -> Option<usize> {
+        match self {
+            Failure::Sql(error) => error.batch_index(),
+            _ => None,
+        }
+    }
+
     pub fn fate(&self) -> Fate {
         match self {
             Failure::NotLeader => Fate::RetryElsewhere,

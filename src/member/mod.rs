@@ -5,7 +5,7 @@
 //!
 //! | part | contents |
 //! |---|---|
-//! | `failure`, `options`, `concerns`, `description`, `archiving` | plain values |
+//! | `failure`, `concerns`, `description`, `archiving` | plain values |
 //! | `disk_watch` | notices that the disk hangs |
 //! | `shared` | handles to Raft, the log, the network and the catalog |
 //! | `releases` | the releases of the other members |
@@ -37,7 +37,6 @@ mod failure;
 mod health;
 mod leader;
 pub(crate) mod membership;
-mod options;
 mod reads;
 mod releases;
 pub mod session;
@@ -49,7 +48,6 @@ pub use facade::Member;
 pub(crate) use facade::MemberParts;
 pub use failure::Failure;
 pub(crate) use leader::Leadership;
-pub(crate) use options::{MemberOptions, RoleOptions};
 pub(crate) use releases::Release;
 pub use session::Session;
 
@@ -60,7 +58,6 @@ pub(crate) use description::Description;
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use health::diagnosis;
 pub(crate) use leader::STAMP_LEAD_MAX_MS;
-pub(crate) use membership::roles;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
     archives, builds, copies, database_settings, events, gate_commits, keys_off, lease_reads,

@@ -171,7 +171,7 @@ impl Session {
         permission: Permission,
         account: Arc<Account>,
     ) -> Session {
-        let busy_timeout = member.options().busy_timeout;
+        let busy_timeout = member.config().timeouts.busy;
         Session {
             number: 0,
             member,
@@ -250,7 +250,7 @@ impl Session {
         std::mem::take(&mut self.usage)
     }
 
-    pub fn set_number(&mut self, number: u64) {
+    pub(crate) fn set_number(&mut self, number: u64) {
         self.number = number;
     }
 
@@ -300,13 +300,13 @@ impl Session {
 
     /// Returns true if the connection's state was lost. The client has to open the database again.
     /// That waits until the name has a database, because an Open would create a dropped one again.
-    pub fn has_lost_state(&self) -> bool {
+    pub(crate) fn has_lost_state(&self) -> bool {
         self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
 
     /// Removes the time limits of the open transaction. Returns true if a transaction is open, and
     /// the client may migrate the schema.
-    pub fn exempt_transaction(&mut self) -> bool {
+    pub(crate) fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction() && self.permission >= Permission::Schema;
         self.is_exempt
     }
@@ -327,7 +327,7 @@ impl Session {
 
     /// Sets the reason that the client gets if an operator's interrupt has ended its transaction.
     /// Returns true if the node has ended the transaction.
-    pub fn explain_interrupt(&mut self, why: &str) -> bool {
+    pub(crate) fn explain_interrupt(&mut self, why: &str) -> bool {
         self.client_transaction.explain(why)
     }
 

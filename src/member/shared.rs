@@ -6,9 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::description::Description;
-use super::{Archiving, Concerns, DiskWatch, Failure, MemberOptions};
+use super::{Archiving, Concerns, DiskWatch, Failure};
 use crate::metrics::Metrics;
 use crate::raft::Core;
+use crate::raft::config::{RaftTimeouts, without_drift};
 use crate::raft::machine::{block_on_log, log_written};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
@@ -28,7 +29,6 @@ pub(crate) struct Shared {
     pub log: Log,
     pub network: Network,
     pub catalog: Arc<Catalog>,
-    pub options: MemberOptions,
     pub config: Config,
     pub metrics: Metrics,
     pub memory: Arc<Memory>,
@@ -41,6 +41,11 @@ impl Shared {
     /// Reads the monotonic clock.
     pub(crate) fn now(&self) -> Duration {
         self.env.clock.monotonic()
+    }
+
+    /// Length of this leader's lease after a quorum's last answer, without the allowed clock drift.
+    pub(crate) fn lease(&self) -> Duration {
+        without_drift(RaftTimeouts::from(&self.config.timeouts).lease())
     }
 
     /// Finds a member in the newest membership, which may not be committed yet.

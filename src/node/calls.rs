@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::member::Member;
 use crate::member::membership::{JoinAnswer, Past};
 use crate::raft::clusters::Fingerprint;
-use crate::raft::messages::{Inquiry, PeerRefusal, Question, encode_entries};
+use crate::raft::messages::{PeerRefusal, Question, encode_entries};
 use crate::raft::peers::PeerHooks;
 use crate::raft::snapshot::SnapshotSink;
 use crate::raft::view::IncomingSink;
@@ -100,8 +100,7 @@ pub(crate) fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
     let text = std::str::from_utf8(reader.rest()).map_err(|_| MALFORMED)?.to_owned();
     Ok(match kind {
         MEMBER => {
-            let entries = if text.is_empty() { Ok(0) } else { text.parse() };
-            Joined::Answered(JoinAnswer::Member { entries: entries.map_err(|_| MALFORMED)? })
+            Joined::Answered(JoinAnswer::Member { entries: text.parse().map_err(|_| MALFORMED)? })
         }
         REMOVED => Joined::Answered(JoinAnswer::Removed),
         REFUSED => Joined::Answered(JoinAnswer::Refused(text)),
@@ -304,48 +303,34 @@ impl Hooks {
         noted
     }
 
-    async fn answer_inquiry(
-        &self,
-        member: &Member,
-        from: NodeId,
-        inquiry: Inquiry,
-        body: &[u8],
-    ) -> Result<Bytes, PeerRefusal> {
-        match inquiry {
-            Inquiry::Build => Ok(member.builds.answer_build(from, body)),
-            Inquiry::Waiver => member.waivers().answer(body),
-            Inquiry::Archive => Ok(crate::backup::history::watch::answer(member)),
-            Inquiry::Checkpoint => {
-                let catalog = member.catalog().clone();
-                let last = self.executor.blocking(move || catalog.recorded().last).await;
-                Ok(last
-                    .ok_or_else(stopping)?
-                    .map_or(0, |it| it.index)
-                    .to_le_bytes()
-                    .to_vec()
-                    .into())
-            }
-            Inquiry::Abstention => Ok(member.answer_abstention(from).into()),
-            Inquiry::Disk => Ok(member.answer_disk(from, body).await),
-            Inquiry::Dial => member.answer_dial(from, body).await,
-            Inquiry::Promotion => Ok(member.answer_promotion(from).await),
-            // Such a node may have promised more than its log says.
-            Inquiry::Progress if member.network().is_silent() || !self.has_history() => {
-                Err(PeerRefusal::new("this node has lost data"))
-            }
-            Inquiry::Progress => member.progress().await.map(|it| it.encode()).ok_or_else(stopping),
-            Inquiry::Stop => {
-                // The directory may have been replaced since the leader compared the logs.
-                let committed = member.network().identity().history().and_then(|it| it.committed());
-                if committed.is_none_or(|committed| losses::encode_stop(committed) != body) {
-                    return Err(PeerRefusal::new("this node has another log"));
-                }
-                let disk = self.disk.clone();
-                let marked = self.executor.blocking(move || losses::mark(&*disk)).await;
-                member.catalog().node_end().fail(losses::HOLDS);
-                marked.ok_or_else(stopping)?.map(|()| Bytes::new()).map_err(PeerRefusal::new)
-            }
+    /// Answers [`Question::Checkpoint`].
+    async fn answer_checkpoint(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
+        let catalog = member.catalog().clone();
+        let last = self.executor.blocking(move || catalog.recorded().last).await;
+        let index = last.ok_or_else(stopping)?.map_or(0, |last| last.index);
+        Ok(Bytes::copy_from_slice(&index.to_le_bytes()))
+    }
+
+    /// Answers [`Question::Progress`].
+    async fn answer_progress(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
+        // Such a node may have promised more than its log says.
+        if member.network().is_silent() || !self.has_history() {
+            return Err(PeerRefusal::new("this node has lost data"));
         }
+        member.progress().await.map(|progress| progress.encode()).ok_or_else(stopping)
+    }
+
+    /// Answers [`Question::Stop`].
+    async fn answer_stop(&self, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
+        // The directory may have been replaced since the leader compared the logs.
+        let committed = member.network().identity().history().and_then(|it| it.committed());
+        if committed.is_none_or(|committed| losses::encode_stop(committed) != body) {
+            return Err(PeerRefusal::new("this node has another log"));
+        }
+        let disk = self.disk.clone();
+        let marked = self.executor.blocking(move || losses::mark(&*disk)).await;
+        member.catalog().node_end().fail(losses::HOLDS);
+        marked.ok_or_else(stopping)?.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
     /// Notes durably whether this node is silent.
@@ -421,14 +406,12 @@ impl PeerHooks for Hooks {
             let Some(member) = member else {
                 return Err(PeerRefusal::new("this node is starting"));
             };
-            if let Some((inquiry, hooks)) = Inquiry::numbered(kind).zip(own.upgrade()) {
-                return hooks.answer_inquiry(&member, from, inquiry, &body).await;
-            }
             let Some(question) = Question::numbered(kind) else {
                 return Err(PeerRefusal::new(format!(
                     "node {from} asked a question that this version does not know"
                 )));
             };
+            let hooks = || own.upgrade().ok_or_else(stopping);
             match question {
                 Question::Join => join(&member, from, &body).await,
                 Question::ReadIndex => {
@@ -455,8 +438,18 @@ impl PeerHooks for Hooks {
                 }
                 Question::Backup => crate::backup::job::answer(&member, &body).await,
                 Question::Ping => Ok(member.answer_there()),
-                Question::Found => own.upgrade().ok_or_else(stopping)?.answer_founder(&body).await,
-                Question::Ended => own.upgrade().ok_or_else(stopping)?.end(&member, &body).await,
+                Question::Found => hooks()?.answer_founder(&body).await,
+                Question::Ended => hooks()?.end(&member, &body).await,
+                Question::Progress => hooks()?.answer_progress(&member).await,
+                Question::Abstention => Ok(member.answer_abstention(from).into()),
+                Question::Stop => hooks()?.answer_stop(&member, &body).await,
+                Question::Build => Ok(member.builds.answer_build(from, &body)),
+                Question::Waiver => member.waivers().answer(&body),
+                Question::Checkpoint => hooks()?.answer_checkpoint(&member).await,
+                Question::Archive => Ok(crate::backup::history::watch::answer(&member)),
+                Question::Disk => Ok(member.answer_disk(from, &body).await),
+                Question::Dial => member.answer_dial(from, &body).await,
+                Question::Promotion => Ok(member.answer_promotion(from).await),
             }
         })
     }
@@ -578,8 +571,6 @@ mod tests {
             assert_eq!(encode_joined(&joined), bytes);
             assert_eq!(decode_joined(bytes), Ok(joined));
         }
-        let earlier = Joined::Answered(JoinAnswer::Member { entries: 0 });
-        assert_eq!(decode_joined(b"\0"), Ok(earlier));
         assert!(decode_joined(&[]).is_err() && decode_joined(&[5]).is_err());
         assert_eq!(encode_entries_wanted(&(5..7)), &b"\x05\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0"[..]);
         let entry = log::Entry {

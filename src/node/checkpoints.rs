@@ -6,13 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::join_all;
 use tokio::sync::watch;
 
 use super::memory_limit::OverlayLimits;
 use crate::member::{Concern, Failure, Member};
 use crate::raft::holds::PurgeHolds;
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use crate::sqlite::give_back_memory;
 use quire_base::{MemberInfo, limits};
 use quire_store::log::LogId;
@@ -243,8 +244,13 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
         return None;
     }
     let ask = async |other: MemberInfo| {
-        let asked =
-            member.network().inquire(other.id, &other.address, Inquiry::Checkpoint, ANSWER_MAX);
+        let asked = member.network().call(
+            other.id,
+            &other.address,
+            Question::Checkpoint,
+            Bytes::new(),
+            ANSWER_MAX,
+        );
         Some(u64::from_le_bytes(asked.await.ok()?[..].try_into().ok()?))
     };
     let others =

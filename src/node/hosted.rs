@@ -97,18 +97,8 @@ impl HostDir {
 
     /// Starts a node with the settings of [`HostDir::config`]. A new first member founds its
     /// cluster only when a client has come, and no existing cluster has called it soon after.
+    /// With a `lookup`, the node resolves the names of other members.
     pub async fn start(
-        &self,
-        config: Config,
-        listener: Listener,
-        dialer: Arc<dyn Dial>,
-    ) -> Result<Node, NodeError> {
-        self.start_with_lookup(config, listener, dialer, None).await
-    }
-
-    /// Like [`HostDir::start`]. With a `lookup`, the node resolves the names of other members.
-    #[doc(hidden)]
-    pub async fn start_with_lookup(
         &self,
         mut config: Config,
         listener: Listener,
@@ -144,8 +134,8 @@ impl HostDir {
             self.write_guard()?;
         }
 
-        let on = Surroundings { listener, dialer, disk, env: Env::real() };
-        let node = Node::start_in(config, on, lookup).await?;
+        let on = Surroundings { listener, dialer, lookup, disk, env: Env::real() };
+        let node = Node::start_on(config, on).await?;
         let member = node.member();
         if !member.network().identity().other_clusters().listening().is_over() {
             return Ok(node);

@@ -36,10 +36,9 @@ use tokio::task::{AbortHandle, JoinHandle};
 use crate::access::Access;
 use crate::backup::history::finish::finish as finish_archives;
 use crate::backup::schedule;
-use crate::member::roles::Targets;
-use crate::member::{DiskWatch, Member, MemberOptions, MemberParts, RoleOptions};
+use crate::member::{DiskWatch, Member, MemberParts};
 use crate::raft::clusters::Sought;
-use crate::raft::config::{RaftTimeouts, raft_config, without_drift};
+use crate::raft::config::{RaftTimeouts, raft_config};
 use crate::raft::connection::{Identity, MemberDial, NodeDial};
 use crate::raft::holds::PurgeHolds;
 use crate::raft::lease::LeaseGuard;
@@ -98,6 +97,8 @@ const LEAVE_MAX: Duration = Duration::from_secs(3);
 pub struct Surroundings {
     pub listener: Listener,
     pub dialer: Arc<dyn Dial>,
+    /// Resolves host names in the background. Without it, `dialer` gets the names.
+    pub lookup: Option<Arc<dyn Lookup>>,
     pub disk: Arc<dyn Disk>,
     pub env: Env,
 }
@@ -169,7 +170,13 @@ impl Node {
             security::check(&config)?;
             let (listener, disk) = claim(&config, &names).await?;
             let config = security::with_secret(config, &*disk, &names).await?;
-            let on = Surroundings { listener, dialer: Arc::new(NodeDial), disk, env: Env::real() };
+            let on = Surroundings {
+                listener,
+                dialer: Arc::new(NodeDial),
+                lookup: None,
+                disk,
+                env: Env::real(),
+            };
             Node::assemble(config, on, Some(names), Some(clients), true).await
         })
         .await
@@ -177,35 +184,17 @@ impl Node {
 
     /// Starts a node with the caller's surroundings: on its own threads, or on the caller's runtime
     /// if the executor is [`Executor::Inline`]. The caller must check the configuration with
-    /// [`Config::validate`]. The caller's dialer resolves host names.
+    /// [`Config::validate`].
     #[doc(hidden)]
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
-        Node::start_in(config, on, None).await
-    }
-
-    /// Like [`Node::start_on`], but the node resolves host names with `lookup`, in the background.
-    /// The caller's dialer gets their IP addresses.
-    #[doc(hidden)]
-    pub async fn start_with_lookup(
-        config: Config,
-        on: Surroundings,
-        lookup: Arc<dyn Lookup>,
-    ) -> Result<Node, NodeError> {
-        Node::start_in(config, on, Some(lookup)).await
-    }
-
-    async fn start_in(
-        config: Config,
-        on: Surroundings,
-        lookup: Option<Arc<dyn Lookup>>,
-    ) -> Result<Node, NodeError> {
+        let names = on.lookup.clone().map(Names::new);
         if on.env.executor == Executor::Inline {
-            return Node::assemble(config, on, lookup.map(Names::new), None, false).await;
+            return Node::assemble(config, on, names, None, false).await;
         }
         on_own_threads(|clients| async move {
             let listener = on.listener.move_here().map_err(failed("the listener"))?;
             let on = Surroundings { listener, ..on };
-            Node::assemble(config, on, lookup.map(Names::new), Some(clients), false).await
+            Node::assemble(config, on, names, Some(clients), false).await
         })
         .await
     }
@@ -220,7 +209,7 @@ impl Node {
         clients: Option<Handle>,
         has_directory: bool,
     ) -> Result<Node, NodeError> {
-        let Surroundings { mut listener, mut dialer, disk, env } = on;
+        let Surroundings { mut listener, mut dialer, disk, env, .. } = on;
         if let Some(names) = names.clone() {
             // A host's node reaches itself where it listens.
             let exempt = config.hosted.is_some().then(|| config.address.clone());
@@ -333,7 +322,7 @@ impl Node {
                  of its data directory: consider `member.wait_for_voters`"
             );
         }
-        let timeouts = timeouts_of(&config);
+        let timeouts = RaftTimeouts::from(&config.timeouts);
         let is_hosted = config.hosted.is_some();
         if is_hosted && relist::has_recovered(&log.state()) {
             // An operator has listed this node, so its cluster is no second one by mistake.
@@ -358,7 +347,6 @@ impl Node {
         let core = build(&stored, &timeouts, &network, &log, &machine, &env).await?;
         machine.open_views();
         let space = TempSpace::beside(catalog.spill_space(), disk.clone(), limits::TEMP_BYTES_MAX);
-        let options = member_options(&config, &timeouts);
         let parts = MemberParts {
             id: stored.id,
             env: env.clone(),
@@ -368,7 +356,6 @@ impl Node {
             catalog,
             space,
             memory: Memory::new(config.limits.memory.unwrap_or(default_memory)),
-            options,
             disturbed,
             apply: machine.worker().clone(),
             lease: lease.clone(),
@@ -643,40 +630,6 @@ where
 
 fn size(setting: impl TryInto<usize>) -> usize {
     setting.try_into().unwrap_or(usize::MAX)
-}
-
-fn timeouts_of(config: &Config) -> RaftTimeouts {
-    RaftTimeouts {
-        heartbeat: config.timeouts.heartbeat,
-        election_min: config.timeouts.election_min,
-        election_max: config.timeouts.election_max,
-    }
-}
-
-fn member_options(config: &Config, timeouts: &RaftTimeouts) -> MemberOptions {
-    MemberOptions {
-        busy_timeout: config.timeouts.busy,
-        idle_writer_max: config.timeouts.idle_writer,
-        transaction_max: config.timeouts.transaction_max(),
-        statement_max: config.timeouts.statement,
-        import_idle_max: config.timeouts.import,
-        databases_max: size(config.limits.databases),
-        run_ahead_transactions_max: size(config.limits.run_ahead_transactions),
-        run_ahead_bytes_max: size(config.limits.run_ahead_bytes),
-        transaction_bytes_max: config.limits.transaction_bytes,
-        lease: without_drift(timeouts.lease()),
-        commit_timeout: limits::COMMIT_TIMEOUT,
-        roles: RoleOptions {
-            automatic: config.roles.automatic,
-            targets: Targets {
-                voters: size(config.roles.voters),
-                standbys: size(config.roles.standbys),
-            },
-            offline_after: config.roles.offline_after,
-        },
-        failure_domain: config.member.failure_domain,
-        weight: config.member.weight,
-    }
 }
 
 async fn build(

@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::member::{Concern, Description, Member, Release};
 use crate::raft::calls::{CallClient, CallError};
 use crate::raft::connection::Identity;
-use crate::raft::messages::{Inquiry, PeerRequest, Question};
+use crate::raft::messages::{PeerRequest, Question};
 use quire_base::{MemberInfo, NodeId};
 use quire_client::Dial;
 use quire_disk::Disk;
@@ -115,17 +115,37 @@ async fn ask_all(members: &[MemberInfo], asker: &Arc<Identity>, dialer: &Arc<dyn
 
 /// Returns `None` if the member does not answer.
 async fn is_outdated(calls: &CallClient) -> Option<bool> {
-    let ask = |kind: u8| calls.ask(PeerRequest::Call { kind, body: Bytes::new() }, ANSWERS_MAX);
-    let describe = async || Description::decode(&ask(Question::Describe as u8).await.ok()?).ok();
+    let ask = |question| calls.ask(PeerRequest::of(question, Bytes::new()), ANSWERS_MAX);
+    let describe = async || Description::decode(&ask(Question::Describe).await.ok()?).ok();
     if describe().await?.release > Release::OLDEST {
         return Some(false);
     }
 
     // Earlier releases describe themselves like 0.17, but do not know this question.
-    match ask(Inquiry::Disk as u8).await {
+    match ask(Question::Disk).await {
         Ok(_) => Some(false),
         // A node that is stopping refuses each question.
         Err(CallError::Refused(_)) => describe().await.map(|_| true),
         Err(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quire_fake_disk::FakeDisk;
+
+    use super::*;
+
+    #[test]
+    fn only_the_stored_line_of_this_release_ends_the_first_start() {
+        let disk = FakeDisk::unrecorded();
+        assert!(is_first_start(&disk));
+
+        let sample = include_bytes!("../../cluster-tests/data/release-1.txt");
+        quire_disk::replace(&disk, PATH, sample).unwrap();
+        assert_eq!(is_first_start(&disk), Release::OWN != Release { major: 0, minor: 18 });
+
+        record_start(&disk).unwrap();
+        assert!(!is_first_start(&disk));
     }
 }

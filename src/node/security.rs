@@ -112,7 +112,8 @@ pub(super) async fn with_secret(
 async fn fetch_secret(config: &Config, file: &Path, names: &Names) -> Result<String, NodeError> {
     let wrong =
         |why: String| NodeError::Configuration(format!("invite_file {}: {why}", file.display()));
-    let invitation = quire_text::read_lines(file).map_err(|error| wrong(error.to_string()))?;
+    let invitation =
+        quire_base::text::read_lines(file).map_err(|error| wrong(error.to_string()))?;
     let request = JoinRequest { invitation: invitation.trim().to_owned(), run: random_text(16) };
     if !request.invitation.split('_').map(str::len).eq(join::INVITATION_PARTS) {
         return Err(wrong(

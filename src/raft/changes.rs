@@ -95,7 +95,7 @@ pub enum ChangeFailure {
 }
 
 impl ChangeFailure {
-    pub fn from_refusal(refusal: PeerRefusal) -> ChangeFailure {
+    pub(crate) fn from_refusal(refusal: PeerRefusal) -> ChangeFailure {
         match refusal.fate {
             Fate::RetryElsewhere => ChangeFailure::NotLeader,
             Fate::OutcomeUnknown => ChangeFailure::LeadershipLost,
@@ -217,7 +217,7 @@ impl Core {
     /// spare. Writes a new log entry even if the member had no vote. The leader still counts the
     /// old acknowledgements, so without a new entry the member could look caught up although it has
     /// lost entries.
-    pub async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
+    pub(crate) async fn take_vote(&self, id: NodeId, address: &str) -> Changed {
         let peer = Peer::spare(address);
         self.in_turn(ChangeTurn::Wait, move |core| async move {
             let member = core.member(id).ok_or(ChangeFailure::IdNotValid)?;
@@ -229,7 +229,7 @@ impl Core {
     /// Stores the current address of a member. The caller must know that the member is at
     /// `address`. Does not check if another member is listed with that address: two members may
     /// have swapped addresses, and they are updated one at a time.
-    pub async fn set_address(&self, id: NodeId, address: &str) -> Changed {
+    pub(crate) async fn set_address(&self, id: NodeId, address: &str) -> Changed {
         let address = address.to_owned();
         self.in_turn(ChangeTurn::Wait, move |core| async move {
             let role = match core.member(id).ok_or(ChangeFailure::IdNotValid)?.role {
@@ -243,7 +243,7 @@ impl Core {
     }
 
     /// Ends a change of the voters that a previous leader began.
-    pub async fn finish_change(&self) -> Changed {
+    pub(crate) async fn finish_change(&self) -> Changed {
         if !self.is_joint() {
             return Ok(());
         }

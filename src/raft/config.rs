@@ -47,9 +47,10 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 
 use quire_base::millis;
 use quire_base::planted::{Bug, planted};
+use quire_config::Timeouts;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RaftTimeouts {
+pub(crate) struct RaftTimeouts {
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
     pub election_min: Duration,
@@ -57,13 +58,15 @@ pub struct RaftTimeouts {
     pub election_max: Duration,
 }
 
+impl From<&Timeouts> for RaftTimeouts {
+    fn from(&Timeouts { heartbeat, election_min, election_max, .. }: &Timeouts) -> RaftTimeouts {
+        RaftTimeouts { heartbeat, election_min, election_max }
+    }
+}
+
 impl Default for RaftTimeouts {
     fn default() -> RaftTimeouts {
-        RaftTimeouts {
-            heartbeat: Duration::from_millis(100),
-            election_min: Duration::from_millis(200),
-            election_max: Duration::from_millis(450),
-        }
+        RaftTimeouts::from(&Timeouts::default())
     }
 }
 
@@ -77,12 +80,12 @@ pub(crate) fn without_drift(lease: Duration) -> Duration {
 
 impl RaftTimeouts {
     /// Lease that each follower grants the leader.
-    pub fn lease(&self) -> Duration {
+    pub(crate) fn lease(&self) -> Duration {
         self.election_max
     }
 
     /// Time that a restarted node stays out of elections: one lease plus the clock drift.
-    pub fn lease_guard(&self) -> Duration {
+    pub(crate) fn lease_guard(&self) -> Duration {
         self.lease() + self.lease() / LEASE_DRIFT_PARTS
     }
 

@@ -197,7 +197,7 @@ impl Core {
 
     /// Confirms with a new round of messages to a quorum that this node leads. Then waits until all
     /// earlier commits are applied here. Returns the index that it waited for.
-    pub async fn read_index(&self) -> Result<u64, WriteFailure> {
+    pub(crate) async fn read_index(&self) -> Result<u64, WriteFailure> {
         let round = LinearizerOption::from(ReadPolicy::ReadIndex)
             .with_wait_timeout(silence_max(self.raft.config()));
         let linearizer =
@@ -218,7 +218,7 @@ impl Core {
 
     /// Other voters that acknowledged a message of this leader within `age`. Empty if this node
     /// does not lead.
-    pub fn heard_lately(&self, age: Duration) -> Vec<NodeId> {
+    pub(crate) fn heard_lately(&self, age: Duration) -> Vec<NodeId> {
         let metrics = self.metrics.borrow_watched();
         let Some(heartbeat) = &metrics.heartbeat else { return Vec::new() };
         let voters = metrics.membership_config.membership().voter_ids();
@@ -230,7 +230,7 @@ impl Core {
             .collect()
     }
 
-    pub fn is_self(&self, id: NodeId) -> bool {
+    pub(crate) fn is_self(&self, id: NodeId) -> bool {
         id == self.id
     }
 
@@ -261,7 +261,7 @@ impl Core {
 
     /// Voters other than this node. `None` if this node does not lead in `term`, if this node is
     /// not a voter, or if a change of the voters is under way.
-    pub fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
+    pub(crate) fn other_voters(&self, term: u64) -> Option<Vec<NodeId>> {
         let server = self.server.borrow_watched();
         let [voters] = &server.membership_config.membership().get_joint_config()[..] else {
             return None;
@@ -330,7 +330,7 @@ impl Core {
     }
 
     /// Index of the last entry that the leader has reported as committed.
-    pub fn committed_index(&self) -> Option<u64> {
+    pub(crate) fn committed_index(&self) -> Option<u64> {
         self.metrics.borrow_watched().cluster_committed.as_ref().map(|id| id.index)
     }
 
@@ -361,7 +361,10 @@ impl Core {
 
     /// Begins the log with these voters, including this node. Does nothing if there is a log
     /// already. Several nodes may call it, with the same members.
-    pub async fn begin_cluster(&self, members: &BTreeMap<NodeId, String>) -> Result<(), String> {
+    pub(crate) async fn begin_cluster(
+        &self,
+        members: &BTreeMap<NodeId, String>,
+    ) -> Result<(), String> {
         if self.raft.is_initialized().await.map_err(|error| error.to_string())? {
             return Ok(());
         }
@@ -372,7 +375,7 @@ impl Core {
 
     /// Tells openraft which entries the last durable checkpoint covers, so that it can purge them.
     /// openraft calls this a snapshot, but no data is copied.
-    pub async fn note_checkpoint(&self) {
+    pub(crate) async fn note_checkpoint(&self) {
         let _ = self.raft.trigger().snapshot().await;
     }
 
@@ -412,7 +415,7 @@ impl Core {
     ///
     /// The ban is for a node that is new or has lost entries. While that node catches up, its log
     /// may end at an old membership. If the node is the only voter there, it could elect itself.
-    pub fn set_entries_needed(&self, entries: Option<u64>) {
+    pub(crate) fn set_entries_needed(&self, entries: Option<u64>) {
         self.weigh(|against| against.lacks = entries);
         let Some(entries) = entries else { return };
         let core = self.clone();

@@ -244,7 +244,7 @@ impl History {
     }
 
     /// On the leader: returns true if the claim of `member` contradicts this log, and notes the
-    /// member as a suspect. Earlier builds send no claim.
+    /// member as a suspect.
     pub(crate) async fn is_contradicted(&self, member: NodeId, claim: Bytes) -> bool {
         let (state, Ok(claim)) = (self.log.state(), Claim::decode(claim)) else { return false };
         let (term, committed) = (state.vote.map_or(0, |vote| vote.term), claim.committed);
@@ -350,7 +350,7 @@ mod tests {
             let found = purged(judge).is_contradicted(2, claim).await;
             assert_eq!(found, is_lost_after_purge, "{member}|{leader}, purged");
         }
-        assert!(!node("1 1a").is_contradicted(2, Bytes::new()).await, "an earlier build");
+        assert!(!node("1 1a").is_contradicted(2, Bytes::new()).await, "no claim");
     }
 
     /// A node went on without the end of its log. Its stored spans must not describe lost entries.

@@ -40,7 +40,7 @@ pub struct LeaseOutstanding {
 
 impl LeaseGuard {
     /// Begins the guard at the start of a node. `uninitialised`: the node has neither log nor vote.
-    pub fn at_start(
+    pub(crate) fn at_start(
         clock: Arc<dyn Clock>,
         timeouts: &RaftTimeouts,
         uninitialised: bool,

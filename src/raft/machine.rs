@@ -84,7 +84,7 @@ impl Machine {
     /// databases as they are at the last applied entry. Called after openraft has started. During
     /// its start, openraft gets only a description of the last checkpoint, because it then needs
     /// the state that is durable.
-    pub fn open_views(&self) {
+    pub(crate) fn open_views(&self) {
         self.views.store(true, Ordering::Release);
     }
 
@@ -166,7 +166,11 @@ impl Machine {
 
     /// Applies the missed log entries to the repaired `store`, on a thread that may block. With
     /// `last_step` the store is served again afterwards, and nothing else may be applied meanwhile.
-    pub async fn catch_up_blocking(&self, store: Arc<Store>, last_step: bool) -> io::Result<()> {
+    pub(crate) async fn catch_up_blocking(
+        &self,
+        store: Arc<Store>,
+        last_step: bool,
+    ) -> io::Result<()> {
         let machine = self.clone();
         let follow = move || {
             if last_step { machine.readmit(&store) } else { machine.catch_up(&store) }

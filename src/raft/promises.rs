@@ -19,11 +19,12 @@ use std::collections::BTreeMap;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::trust::{Certainty, Trust};
+use quire_base::codec::{Input, Malformed, Reader};
 use quire_base::{MemberInfo, NodeId};
 use quire_store::log::{Log, LogState};
 
@@ -50,12 +51,8 @@ impl Promise {
         out.put_u64_le(self.entries);
     }
 
-    /// Reads a promise. Returns the default if too few bytes remain: older builds send no promise.
-    pub fn take(bytes: &mut impl Buf) -> Promise {
-        if bytes.remaining() < Promise::BYTES {
-            return Promise::default();
-        }
-        Promise { term: bytes.get_u64_le(), entries: bytes.get_u64_le() }
+    pub fn read(reader: &mut Reader<impl Input>) -> Result<Promise, Malformed> {
+        Ok(Promise { term: reader.u64()?, entries: reader.u64()? })
     }
 }
 
@@ -150,10 +147,11 @@ impl Promises {
     /// Reads the output of [`Promises::encode`], and skips this node's own promise. This node reads
     /// its own promise from its log. A peer sends what it remembers of that promise when the two
     /// connect.
-    pub fn take_in(&self, own: NodeId, mut bytes: &[u8]) {
-        while bytes.remaining() >= 8 + Promise::BYTES {
-            let member = bytes.get_u64_le();
-            let promise = Promise::take(&mut bytes);
+    pub(crate) fn take_in(&self, own: NodeId, bytes: &[u8]) {
+        let mut reader = Reader::new(bytes);
+        while let Ok(member) = reader.u64()
+            && let Ok(promise) = Promise::read(&mut reader)
+        {
             if member != own {
                 self.note(member, promise);
                 // The encoding contains voters only.
@@ -170,7 +168,7 @@ impl Promises {
 
     /// Fails for a term that no election of this cluster can have reached. Terms never fall, so
     /// accepting a huge term could leave the cluster without further term numbers.
-    pub fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
+    pub(crate) fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
         let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
         // A new node (`own` is 0) has no term to compare with, so it accepts any term.
         match own > 0 && term > own.saturating_add(TERM_STEP_MAX) {
@@ -208,19 +206,19 @@ impl Promises {
         self.is_silent.load(Ordering::Acquire)
     }
 
-    pub fn fall_silent(&self) {
+    pub(crate) fn fall_silent(&self) {
         self.is_silent.store(true, Ordering::Release);
         self.fell_silent.notify_waiters();
     }
 
     /// Ends the silence, after the vote of this node was removed. No earlier promise matters
     /// any more, so the node is sure too.
-    pub fn end_silence(&self) {
+    pub(crate) fn end_silence(&self) {
         self.trust.set(Certainty::Sure, None);
         self.is_silent.store(false, Ordering::Release);
     }
 
-    pub async fn wait_until_silent(&self) {
+    pub(crate) async fn wait_until_silent(&self) {
         loop {
             let fell = self.fell_silent.notified();
             if self.is_silent() {

@@ -24,7 +24,7 @@ use quire_base::NodeId;
 use quire_base::codec::{Malformed, Reader};
 use quire_store::log::{LogId, LogState};
 
-/// State of a member's log: the answer to `Inquiry::Progress`.
+/// State of a member's log: the answer to `Question::Progress`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub node: NodeId,

@@ -4,9 +4,9 @@
 //! One thread at a time uses a connection. A connection is not a session: `member` decides which
 //! connection a session uses.
 //!
-//! This file has the path of one statement: `run`, `step_numbered`, `prepare` and `step`. The
-//! modules below it add one job each, such as request ids (`once`) or the recording of a
-//! transaction (`transcript`).
+//! A statement enters by [`Connection::execute`]. This file has its further path: `step_numbered`,
+//! `prepare` and `step`. The modules below it add one job each, such as request ids (`once`) or the
+//! recording of a transaction (`transcript`).
 //!
 //! *Invariant*: before a call returns, its statement is stepped to its end or reset. The exception
 //! is a query from [`Connection::open_query`]. So a lock outlives a call only while a transaction
@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
 
-use rusqlite::limits::Limit;
 use rusqlite::{TransactionState, ffi};
 
 use quire_base::memory::Account;
@@ -26,7 +25,6 @@ use quire_base::phrases::NOT_AUTHORIZED;
 use quire_base::sql::{self, Verb};
 use quire_base::threads::note_blocking;
 use quire_base::{Permission, limits};
-use quire_client::wire::code::INTERRUPTED;
 use quire_client::wire::{Value, ValueRef};
 use quire_schema::vector_index::CreateIndex;
 use quire_store::pages::PagesError;
@@ -42,6 +40,7 @@ mod erasure;
 mod error;
 pub(crate) mod foreign_keys;
 mod imported;
+mod invocation;
 mod lost_rows;
 mod migration;
 mod once;
@@ -67,7 +66,7 @@ use concurrent::targets::Numbering;
 use concurrent::transcript::Transcriber;
 use counters::SeededCounters;
 use cursor::Cursor;
-use error::{rewound, timed_out, with_cause};
+use error::{rewound, with_cause};
 use foreign_keys::KeyRules;
 use lost_rows::LostRows;
 use rows::{RefusalNotingSink, step_all, tell_columns};
@@ -77,6 +76,7 @@ pub(crate) use changes::CHANGES_TABLES;
 pub(crate) use concurrent::replay::{OtherWriters, Replayed};
 pub use error::SqlError;
 pub use imported::AllRows;
+pub use invocation::{Budget, Invocation, Statements};
 pub(crate) use once::ID_TABLES;
 pub(crate) use once::RequestClock;
 pub use once::{Request, Retention};
@@ -158,7 +158,7 @@ impl Connection {
     }
 
     /// Sets the account that is charged for the connection's memory while no client uses it.
-    pub fn shared_by(mut self, account: &Arc<Account>) -> Connection {
+    pub(crate) fn shared_by(mut self, account: &Arc<Account>) -> Connection {
         self.heap.charge(Some(account));
         self.idle = Some(account.clone());
         self
@@ -174,7 +174,7 @@ impl Connection {
 
     /// Stops charging the connection's memory to the client. Frees SQLite's page cache if the idle
     /// connections together use too much memory.
-    pub fn put_aside(&self) {
+    pub(crate) fn put_aside(&self) {
         self.heap.charge(self.idle.as_ref());
         if self.idle.as_ref().is_some_and(|idle| idle.is_beyond_idle()) {
             self.release_cache();
@@ -198,7 +198,7 @@ impl Connection {
     }
 
     /// True when the open transaction writes to the database itself, not only to temp tables.
-    pub fn is_writing(&self) -> bool {
+    pub(crate) fn is_writing(&self) -> bool {
         matches!(self.raw.transaction_state(Some("main")), Ok(TransactionState::Write))
     }
 
@@ -212,7 +212,7 @@ impl Connection {
     }
 
     /// True once a client may have left a setting or a temporary object on this connection.
-    pub fn has_client_state(&self) -> bool {
+    pub(crate) fn has_client_state(&self) -> bool {
         self.guard.has_client_state()
     }
 
@@ -357,7 +357,7 @@ impl Connection {
 
     /// Sets the value that `PRAGMA busy_timeout` returns. SQLite itself never waits for a lock:
     /// sessions wait for the write slot instead.
-    pub fn set_busy_timeout(&self, timeout: Duration) -> Result<(), SqlError> {
+    pub(crate) fn set_busy_timeout(&self, timeout: Duration) -> Result<(), SqlError> {
         Ok(self.raw.busy_timeout(timeout)?)
     }
 
@@ -393,79 +393,17 @@ impl Connection {
     }
 
     /// Gives the columns of a statement to `sink`, without running the statement.
-    pub fn describe_columns(&self, sql: &str, sink: &mut dyn RowSink) -> Result<(), SqlError> {
+    pub(crate) fn describe_columns(
+        &self,
+        sql: &str,
+        sink: &mut dyn RowSink,
+    ) -> Result<(), SqlError> {
         let described = self.with_prepared(sql, |statement| tell_columns(statement, sink));
         described.map(drop).map_err(|error| self.explain(error))
     }
 
-    pub fn set_last_insert_rowid(&self, rowid: i64) {
+    pub(crate) fn set_last_insert_rowid(&self, rowid: i64) {
         vfs::set_last_insert_rowid(&self.raw, rowid);
-    }
-
-    /// Runs `sql`, one statement, to its end. Missing parameters are NULL.
-    pub fn run(
-        &self,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        let ran = self.stop.watch(cancel, || self.prepare_and_step(sql, params, surplus, sink));
-        self.within_time(ran)
-    }
-
-    /// Adds the time limit to the error message if that limit stopped the statement.
-    fn within_time<T>(&self, ran: Result<T, SqlError>) -> Result<T, SqlError> {
-        match self.stop.take_timed_out() {
-            Some(max) => ran.map_err(|error| timed_out(error, max)),
-            None => ran,
-        }
-    }
-
-    /// Runs a statement, but interrupts it if it takes too many steps or its rows exceed one
-    /// message. Then returns `None`, and nothing has changed. Must not be called in a transaction
-    /// that has written, because the interrupt may roll back the whole transaction.
-    pub fn try_short(
-        &self,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Option<Result<Ran, SqlError>> {
-        if !sink.begin(Delivery::Quick) {
-            return None;
-        }
-        let work = || self.prepare_and_step(sql, params, surplus, sink);
-        self.within_budget(cancel, work)
-    }
-
-    /// Runs `work` with limits on the steps of SQLite's virtual machine, and on the size of values.
-    /// Returns `None` if such a limit or the sink interrupted `work`.
-    fn within_budget<T>(
-        &self,
-        cancel: &Cancel,
-        work: impl FnOnce() -> Result<T, SqlError>,
-    ) -> Option<Result<T, SqlError>> {
-        // One step can take seconds with a huge value, and cannot be interrupted.
-        let usual = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX).ok()?;
-        let ran = self.stop.quickly(work);
-        // This fails only for a negative limit.
-        let _ = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, usual);
-
-        match ran {
-            Err(error) if error.primary() == ffi::SQLITE_TOOBIG => None,
-            Err(error) if error.primary() == ffi::SQLITE_INTERRUPT => {
-                // A statement that its client has cancelled must not run again.
-                if cancel.is_cancelled() {
-                    Some(Err(SqlError::new(ffi::SQLITE_INTERRUPT, INTERRUPTED)))
-                } else {
-                    None
-                }
-            }
-            ran => Some(ran),
-        }
     }
 
     /// Runs one statement, and cleans up if it has ended the transaction.
@@ -628,7 +566,7 @@ impl Connection {
 
     /// Takes the counters after the last statement, even if it failed. `None` if that statement was
     /// read-only or did not run.
-    pub fn take_ran(&self) -> Option<Ran> {
+    pub(crate) fn take_ran(&self) -> Option<Ran> {
         self.ran.take()
     }
 

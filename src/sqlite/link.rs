@@ -114,7 +114,7 @@ impl Link {
     /// True when running statements must stop: the node has ended, or the database was dropped or
     /// renamed.
     #[inline]
-    pub fn is_ended(&self) -> bool {
+    pub(crate) fn is_ended(&self) -> bool {
         self.store.node_end().has_ended() || self.store.names_lost() != self.names_lost
     }
 
@@ -195,7 +195,7 @@ impl Link {
     }
 
     /// Notes that a transaction began on this snapshot.
-    pub fn note_seen(&self, snapshot: &Snapshot) {
+    pub(crate) fn note_seen(&self, snapshot: &Snapshot) {
         let seen = Seen { version: snapshot.point().version, epoch: snapshot.epoch() };
         self.hold(&mut self.notes.lock(), seen);
     }
@@ -213,7 +213,7 @@ impl Link {
         notes.seen = notes.seen.max(newest);
     }
 
-    pub fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
+    pub(crate) fn note_published(&self, snapshot: &Snapshot, waiting: Waiting) {
         let (point, epoch) = (snapshot.point(), snapshot.epoch());
         let mut notes = self.notes.lock();
         // A cached schema that was valid before the commit is also valid for the new version,
@@ -228,7 +228,7 @@ impl Link {
 
     /// True when the running statement has committed. The statement must then not be interrupted,
     /// because the client would get an error for a committed change.
-    pub fn has_committed(&self) -> bool {
+    pub(crate) fn has_committed(&self) -> bool {
         self.committed.load(Ordering::Relaxed)
     }
 
@@ -240,17 +240,17 @@ impl Link {
     }
 
     /// Notes that the connection's transaction has ended.
-    pub fn transaction_ended(&self) {
+    pub(crate) fn transaction_ended(&self) {
         self.holds.store(false, Ordering::Relaxed);
     }
 
     /// True when the connection's transaction has taken its snapshot.
-    pub fn holds_version(&self) -> bool {
+    pub(crate) fn holds_version(&self) -> bool {
         self.holds.load(Ordering::Relaxed)
     }
 
     /// Returns the schema cookie that a new transaction would see.
-    pub fn newest_schema(&self) -> Result<i64, PagesError> {
+    pub(crate) fn newest_schema(&self) -> Result<i64, PagesError> {
         schema_cookie(&self.take_snapshot()?)
     }
 
@@ -263,7 +263,7 @@ impl Link {
 
     /// True when the open transaction no longer reads the newest version. It can commit a write
     /// only after a replay has moved it to head. This is unrelated to overtaken rowids.
-    pub fn is_overtaken(&self) -> bool {
+    pub(crate) fn is_overtaken(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
@@ -286,7 +286,7 @@ impl Link {
     }
 
     /// Records why a call to the database file failed. The VFS can give SQLite only an error code.
-    pub fn note_error(&self, error: PagesError) {
+    pub(crate) fn note_error(&self, error: PagesError) {
         let noted = &mut self.notes.lock().error;
         // A later error must not replace `Ended` (the node stopped during a commit). That error
         // tells the client that the outcome of the commit is unknown.
@@ -321,7 +321,7 @@ impl Link {
 
     /// True when the cached schema is known to be valid for the version that the next statement
     /// reads.
-    pub fn knows_schema(&self) -> bool {
+    pub(crate) fn knows_schema(&self) -> bool {
         let (schema, held) = {
             let notes = self.notes.lock();
             (notes.schema, notes.held)
@@ -331,7 +331,7 @@ impl Link {
     }
 
     /// Records that the cached schema is valid for the last version that the connection held.
-    pub fn note_schema(&self) {
+    pub(crate) fn note_schema(&self) {
         let mut notes = self.notes.lock();
         notes.schema = notes.held;
     }
@@ -341,14 +341,14 @@ impl Link {
     }
 
     /// Returns the last error of the file since the previous call.
-    pub fn take_error(&self) -> Option<PagesError> {
+    pub(crate) fn take_error(&self) -> Option<PagesError> {
         self.failed.store(false, Ordering::Relaxed);
         self.notes.lock().error.take()
     }
 
     /// Clears the state of the previous statement.
     #[inline]
-    pub fn begin_statement(&self) {
+    pub(crate) fn begin_statement(&self) {
         self.committed.store(false, Ordering::Relaxed);
         if self.failed.load(Ordering::Relaxed) {
             self.take_error();

@@ -35,8 +35,8 @@ mod vfs;
 
 pub(crate) use concurrent::rowids::{Counting, Rowids};
 pub use connection::{
-    AllRows, BatchStatement, Columns, Connection, ConnectionOptions, Delivery, Ran, Request,
-    Retention, RowSink, SqlError, Surplus,
+    AllRows, BatchStatement, Budget, Columns, Connection, ConnectionOptions, Delivery, Invocation,
+    Ran, Request, Retention, RowSink, SqlError, Statements, Surplus,
 };
 pub(crate) use connection::{CHANGES_TABLES, RequestClock};
 pub(crate) use heap::ensure_installed as install_allocator;

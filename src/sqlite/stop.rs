@@ -45,7 +45,7 @@ impl Cancel {
 
     /// With `true`, stops the statement because the node needs the statement's thread. With
     /// `false`, takes that request back. Returns the previous value.
-    pub fn set_displaced(&self, is_displaced: bool) -> bool {
+    pub(crate) fn set_displaced(&self, is_displaced: bool) -> bool {
         self.0.displaced.swap(is_displaced, Ordering::AcqRel)
     }
 

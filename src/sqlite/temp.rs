@@ -54,7 +54,11 @@ impl TempSpace {
     }
 
     /// Creates a space that also refuses to write files while `room` reports low disk space.
-    pub fn with_room(disk: Arc<dyn Disk>, bytes_max: u64, room: Arc<Room>) -> Arc<TempSpace> {
+    pub(crate) fn with_room(
+        disk: Arc<dyn Disk>,
+        bytes_max: u64,
+        room: Arc<Room>,
+    ) -> Arc<TempSpace> {
         let (used_bytes, measured) = (AtomicU64::new(0), Mutex::default());
         Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured, pages: None })
     }

@@ -199,7 +199,7 @@ impl MainFile {
                 true
             }
             None => match &self.snapshot {
-                Some(snapshot) => snapshot.read_with(&mut self.ahead, page, within, out),
+                Some(snapshot) => snapshot.read_ahead(&mut self.ahead, page, within, out),
                 None => self.take_snapshot()?.read(page, within, out),
             }
             .map_err(|error| self.fail(error))?,

@@ -54,7 +54,7 @@ impl Contents {
             let bytes = match key {
                 // `Secret::read` needs to see the marks.
                 "secret" => std::fs::read(path),
-                _ => quire_text::read_lines(path).map(String::into_bytes),
+                _ => quire_base::text::read_lines(path).map(String::into_bytes),
             };
             let bytes = bytes.map_err(|error| format!("{name}: {error}"))?;
             Ok::<_, String>(Some(Content { name, bytes }))

@@ -9,7 +9,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use quire_text::{is_invisible, tidy};
+use quire_base::text::{is_invisible, tidy};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
@@ -86,7 +86,7 @@ impl Secret {
     /// Reads a secret's file. A line keeps its marks if `kept` has the fingerprint of their CA.
     pub(crate) fn read(bytes: &[u8], kept: &[String]) -> Result<Secret, String> {
         let marked = str::from_utf8(bytes).ok().and_then(|text| split(text).ok());
-        let text = quire_text::decode(bytes).map_err(|error| error.to_string())?;
+        let text = quire_base::text::decode(bytes).map_err(|error| error.to_string())?;
         let clean = split(&tidy(&text).replace(is_invisible, ""));
         // A cluster may run with a line that is valid only with its marks.
         let clean = clean.or_else(|why| marked.clone().ok_or(why))?;

@@ -131,7 +131,7 @@ fn store_and_delta(page_count: u32, pages: &[u32]) -> (Arc<Store>, DeltaHeader, 
     disk.create_dir("databases").unwrap();
     let name = DatabaseName::new("db").unwrap();
     let place = Place { index: 1, ordinal: 0 };
-    let store = Store::open(Arc::new(disk), 1, name, 512, Point::default(), place);
+    let store = Store::alone(Arc::new(disk), 1, name, 512, Point::default(), place);
     let mut header = DeltaHeader {
         database: 1,
         id: DeltaId { term: 1, sequence: 1 },

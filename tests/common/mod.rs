@@ -7,8 +7,8 @@ pub mod hook;
 use std::sync::Arc;
 
 use quire::internal::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, Ran, RowSink, SqlError, Surplus, TempSpace,
-    Value, ValueRef, View,
+    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, Ran, RowSink, SqlError,
+    Surplus, TempSpace, Value, ValueRef, View,
 };
 use quire_base::{DatabaseName, codec};
 use quire_disk::Disk;
@@ -238,7 +238,12 @@ pub fn try_run(
     let mut rows = Collected::default();
     let mut ran = Ran::default();
     for piece in quire_base::sql::pieces(sql) {
-        ran = connection.run(piece.text, params, Surplus::Kept, &Cancel::default(), &mut rows)?;
+        ran = connection.execute(
+            Invocation::new(piece.text, params, Surplus::Kept),
+            Budget::Unlimited,
+            &Cancel::default(),
+            &mut rows,
+        )?;
     }
     Ok((ran, rows))
 }

@@ -214,6 +214,7 @@ impl Trio {
         let on = Surroundings {
             listener: self.net.listen(&address(id)),
             dialer: Arc::new(From(self.net.clone(), address(id))),
+            lookup: None,
             disk: Arc::new(self.disks[&id].clone()),
             env: Env {
                 clock: self.clock.clone(),

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::common::{Collected, Replicas, apply, fails, one, query, run};
 use quire::internal::member::Failure;
 use quire::internal::sqlite::{
-    BatchStatement, Cancel, Connection, Ran, Request, Retention, SqlError, Stored, Surplus, Value,
-    View,
+    BatchStatement, Budget, Cancel, Connection, Invocation, Ran, Request, Retention, SqlError,
+    Statements, Stored, Surplus, Value, View,
 };
 use quire_base::{RequestId, limits};
 use quire_store::pages::{ApplyOutcome, PagesError};
@@ -41,7 +41,9 @@ fn once_with(
 ) -> Result<(Ran, Collected), SqlError> {
     let mut rows = Collected::default();
     let cancel = Cancel::default();
-    let ran = connection.run_once(request, sql, params, Surplus::Refused, &cancel, &mut rows)?;
+    let once =
+        Invocation { request: Some(request), ..Invocation::new(sql, params, Surplus::Refused) };
+    let ran = connection.execute(once, Budget::Unlimited, &cancel, &mut rows)?;
     Ok((ran, rows))
 }
 
@@ -650,7 +652,8 @@ fn batch(
     });
     let mut rows = Collected::default();
     let statements: Vec<BatchStatement> = statements.collect();
-    connection.run_batch(request, &statements, &Cancel::default(), &mut rows)?;
+    let batch = Invocation { statements: Statements::Batch(&statements), request };
+    connection.execute(batch, Budget::Unlimited, &Cancel::default(), &mut rows)?;
     Ok(rows.0)
 }
 

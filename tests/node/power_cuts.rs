@@ -45,7 +45,7 @@ async fn start(disk: FakeDisk) -> (Node, Client) {
     let place = format!("{}-{}", *ADDRESS, NEXT.fetch_add(1, Ordering::Relaxed));
     let listener = Listener::bind(&place).await.expect("a fresh name");
     let (dialer, disk) = (Arc::new(NodeDial), Arc::new(disk));
-    let on = Surroundings { listener, dialer, disk, env: Env::real() };
+    let on = Surroundings { listener, dialer, lookup: None, disk, env: Env::real() };
     let node = Node::start_on(config, on).await;
     let options = Options { dial: Arc::new(Redirect(place)), ..Options::default() };
     let client = Client::new([ADDRESS.clone()], options).expect("an address");

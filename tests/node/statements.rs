@@ -17,8 +17,8 @@ use bytes::BytesMut;
 use quire::internal::member::{Failure, Session};
 use quire::internal::sqlite::Counters;
 use quire::internal::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, Ran, RowSink, SqlError, Surplus, TimeLimit,
-    Value, ValueRef, View,
+    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, Ran, RowSink, SqlError,
+    Surplus, TimeLimit, Value, ValueRef, View,
 };
 use quire_base::{Clock, RequestId, limits};
 use quire_client::wire::RowsEncoder;
@@ -196,7 +196,12 @@ fn an_interrupted_insert_inside_a_transaction() {
     let endless = "WITH RECURSIVE c(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM c) \
         INSERT INTO t SELECT i FROM c";
     let error = writer
-        .run(endless, &[], Surplus::Kept, &cancel, &mut common::Collected::default())
+        .execute(
+            Invocation::new(endless, &[], Surplus::Kept),
+            Budget::Unlimited,
+            &cancel,
+            &mut common::Collected::default(),
+        )
         .unwrap_err();
     thread.join().unwrap();
     assert_eq!(error.code, ffi::SQLITE_INTERRUPT);
@@ -270,7 +275,14 @@ fn a_cached_statement_has_the_columns_of_today() {
     let writer = replicas.writer();
     let names = |sql: &str| {
         let mut names = Names::default();
-        let ran = writer.run(sql, &[], Surplus::Kept, &Cancel::default(), &mut names).unwrap();
+        let ran = writer
+            .execute(
+                Invocation::new(sql, &[], Surplus::Kept),
+                Budget::Unlimited,
+                &Cancel::default(),
+                &mut names,
+            )
+            .unwrap();
         assert_eq!((ran.columns, ran.rows), (names.0.len(), names.1 as u64));
         (names.0.join(","), names.1)
     };
@@ -302,8 +314,14 @@ fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     for (begin, end, left) in [("", "", "0"), ("BEGIN; INSERT INTO t VALUES(0)", "ROLLBACK", "1")] {
         run(&writer, begin);
         let insert = "INSERT INTO t VALUES(1),(2),(3) RETURNING a";
-        let error =
-            writer.run(insert, &[], Surplus::Kept, &Cancel::default(), &mut Enough).unwrap_err();
+        let error = writer
+            .execute(
+                Invocation::new(insert, &[], Surplus::Kept),
+                Budget::Unlimited,
+                &Cancel::default(),
+                &mut Enough,
+            )
+            .unwrap_err();
         assert_eq!(error.message, "enough");
         assert_eq!(writer.is_autocommit(), begin.is_empty(), "the transaction goes on");
         assert_eq!(one(&writer, "SELECT count(*) FROM t"), left, "only the statement is undone");
@@ -311,7 +329,14 @@ fn a_writing_statement_that_is_not_read_to_its_end_is_rolled_back() {
     }
     let select = "SELECT * FROM sqlite_schema";
     run(&writer, "BEGIN; INSERT INTO t VALUES(5)");
-    writer.run(select, &[], Surplus::Kept, &Cancel::default(), &mut Enough).unwrap_err();
+    writer
+        .execute(
+            Invocation::new(select, &[], Surplus::Kept),
+            Budget::Unlimited,
+            &Cancel::default(),
+            &mut Enough,
+        )
+        .unwrap_err();
     assert!(!writer.is_autocommit(), "a query that is not read to its end changes nothing");
     run(&writer, "COMMIT");
     replicas.replicate();
@@ -348,7 +373,7 @@ fn processor_time() -> Duration {
     Duration::try_from(time).unwrap()
 }
 
-/// `try_short` interrupts a statement after a limited number of SQLite's steps. Here the table
+/// `Budget::Short` interrupts a statement after a limited number of SQLite's steps. Here the table
 /// grows until an UPDATE reaches that limit just after its commit. The node must not treat this
 /// UPDATE as not executed, or it would run a second time.
 #[test]
@@ -369,10 +394,18 @@ fn a_statement_that_has_committed_is_not_given_up() {
             let before = replicas.leader.store.head().version;
             let (none, mut rows) = (Cancel::default(), common::Collected::default());
             let update = "UPDATE t SET a = a + 1";
-            let ran = writer.try_short(update, &[], Surplus::Refused, &none, &mut rows);
+            let ran = writer.execute(
+                Invocation::new(update, &[], Surplus::Refused),
+                Budget::Short,
+                &none,
+                &mut rows,
+            );
             let committed = replicas.leader.store.head().version > before;
-            assert_eq!(committed, ran.as_ref().is_some_and(Result::is_ok), "{ran:?}");
-            (given_up, done) = (given_up + u32::from(ran.is_none()), done + u32::from(committed));
+            assert_eq!(committed, ran.is_ok(), "{ran:?}");
+            (given_up, done) = (
+                given_up + u32::from(ran.is_err_and(|error| error.is_over_budget())),
+                done + u32::from(committed),
+            );
         }
         if done == done_before && repetitions == 60 {
             break;
@@ -381,7 +414,7 @@ fn a_statement_that_has_committed_is_not_given_up() {
     assert!(given_up > 0 && done > 0, "the budget ends within the sweep");
 }
 
-/// If the step limit of `try_short` interrupted SQLite among the statistics of ANALYZE, the
+/// If the step limit of `Budget::Short` interrupted SQLite among the statistics of ANALYZE, the
 /// connection would keep only some of them.
 #[test]
 fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
@@ -393,9 +426,13 @@ fn loading_the_schema_does_not_count_as_steps_of_a_short_statement() {
     }
     run(&writer, "COMMIT");
     let (new, mut rows) = (replicas.writer(), Collected::default());
-    let ran =
-        new.try_short("SELECT * FROM v0", &[], Surplus::Refused, &Cancel::default(), &mut rows);
-    assert!(matches!(ran, Some(Ok(_))), "{ran:?}");
+    let ran = new.execute(
+        Invocation::new("SELECT * FROM v0", &[], Surplus::Refused),
+        Budget::Short,
+        &Cancel::default(),
+        &mut rows,
+    );
+    assert!(ran.is_ok(), "{ran:?}");
 }
 
 /// Starts a single node, and a session with one of its databases.
@@ -466,7 +503,14 @@ fn a_value_that_can_be_written_can_be_read() {
         .unwrap();
     let mut encoded = Encoded(0);
     let none = Cancel::default();
-    writer.run("SELECT substr(x, 2) FROM t", &[], Surplus::Kept, &none, &mut encoded).unwrap();
+    writer
+        .execute(
+            Invocation::new("SELECT substr(x, 2) FROM t", &[], Surplus::Kept),
+            Budget::Unlimited,
+            &none,
+            &mut encoded,
+        )
+        .unwrap();
     assert_eq!(encoded.0, longest);
     // A write is undone if its answer is too large.
     let insert = "INSERT INTO t VALUES(1) RETURNING zeroblob(70000000)";

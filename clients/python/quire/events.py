@@ -326,7 +326,6 @@ class Log:
         position: str | None = before
         while position is not None and left > 0:
             size = min(left, _PAGE_EVENTS_MAX)
-            # A node of 0.15 would ignore `order`, but it refuses `before`.
             path = self._locate(query, order="desc", before=position, limit=size)
             page = self._members.call("GET", path)
             yield from map(_decode_event, page["events"])

@@ -386,6 +386,7 @@ impl Place {
         let on = Surroundings {
             listener: listen(self.is_undialable.clone()).await?,
             dialer: Arc::new(delayed.clone()),
+            lookup: self.has_name_server.get().then(|| Arc::new(delayed.clone()) as _),
             disk: Arc::new(self.disk()),
             env: Env {
                 clock: Arc::new(Wall { begun: Instant::now(), off: self.off.clone() }),
@@ -393,10 +394,7 @@ impl Place {
                 executor: Executor::Inline,
             },
         };
-        let started = match self.has_name_server.get() {
-            true => Node::start_with_lookup(self.config(), on, Arc::new(delayed.clone())).await,
-            false => Node::start_on(self.config(), on).await,
-        };
+        let started = Node::start_on(self.config(), on).await;
         let node = match started {
             Ok(node) => node,
             Err(error) => {

@@ -82,7 +82,6 @@ impl Recipients {
     }
 
     /// Tells one set of keys from another. It is empty without keys.
-    #[doc(hidden)]
     pub fn fingerprint(&self) -> &str {
         &self.fingerprint
     }
@@ -349,7 +348,7 @@ mod tests {
         assert!(Recipients::parse(&keys)?.are_those_of(&file, size).await?);
         keys.push(Identities::generate().1);
         assert!(!Recipients::parse(&keys)?.are_those_of(&file, size).await?);
-        let reader = crate::BackupReader::open_with(&file, &Identities::parse(&private)?).await?;
+        let reader = crate::BackupReader::open(&file, &Identities::parse(&private)?).await?;
         reader.verify().await.map(drop)
     }
 }

@@ -241,7 +241,7 @@ impl SavedState {
             return Ok(());
         };
 
-        let mut reader = BackupReader::open_with(&last.backup.file, keys).await?;
+        let mut reader = BackupReader::open(&last.backup.file, keys).await?;
         let mut file = tempfile::NamedTempFile::with_prefix_in(".quire-", directory)?;
         while let Some(pages) = reader.next().await? {
             file.write_all(&pages)?;

@@ -59,7 +59,7 @@ pub(super) async fn write_with(
         return Err(error);
     }
     upload.finish().await?;
-    let verified = match BackupReader::open(file).await {
+    let verified = match BackupReader::open(file, &Identities::default()).await {
         Ok(reader) if reader.header != *header => {
             bail!("another program has written {file} at the same moment: try again")
         }
@@ -83,7 +83,8 @@ pub(super) async fn write_with(
 /// an encrypted backup, only the header can be checked.
 pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
     Box::pin(async move {
-        match async { BackupReader::open(file).await?.verify().await }.await {
+        match async { BackupReader::open(file, &Identities::default()).await?.verify().await }.await
+        {
             Ok(_) => Ok(true),
             Err(error) if error.is::<KeyError>() => Ok(true),
             Err(error) if PlaceError::is_missing(&error) => Ok(false),
@@ -135,18 +136,12 @@ pub struct BackupReader {
 }
 
 impl BackupReader {
-    /// Opens a backup, and checks its header and its closing frame.
-    pub async fn open(file: &Place) -> Result<BackupReader> {
-        BackupReader::open_with(file, &Identities::default()).await
-    }
-
-    #[doc(hidden)]
     pub fn is_encrypted(&self) -> bool {
         self.decrypted.is_some()
     }
 
-    /// Like [`BackupReader::open`], also for a backup that is encrypted for one of `keys`.
-    pub async fn open_with(file: &Place, keys: &Identities) -> Result<BackupReader> {
+    /// Opens a backup, and checks its header and its closing frame. `keys` may decrypt it.
+    pub async fn open(file: &Place, keys: &Identities) -> Result<BackupReader> {
         let size = file.size().await?.ok_or_else(|| anyhow!("there is no file {file}"))?;
         let start = file.read(0..size.min(HEADER_BYTES_MAX)).await?;
         let (header, offset) = decode_header(file, &start)?;

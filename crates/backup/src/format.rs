@@ -59,15 +59,12 @@ pub struct Header {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_index: Option<u64>,
     /// True when an import, a copy or a restore is known to have made the database.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_imported: bool,
     /// For a restored database: the first one that it continues, as `CLUSTER-ID`.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<String>,
     /// The clusters that this one was restored from.
-    #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_from: Vec<crate::history::Predecessor>,
     /// Name of the schedule that made the backup.

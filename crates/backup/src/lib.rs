@@ -22,11 +22,9 @@
 //! *Invariant*: a backup gets its name only when it is complete. An old backup is removed only
 //! after a new one of its cluster was read back and matched its digest.
 
-#[doc(hidden)]
 pub mod bucket;
 pub mod destination;
 pub mod encryption;
-#[doc(hidden)]
 pub mod erasures;
 mod file;
 mod format;
@@ -36,7 +34,6 @@ pub mod listing;
 pub mod owner;
 mod place;
 pub mod retention;
-#[doc(hidden)]
 pub mod scratch;
 pub mod stream;
 mod threads;

@@ -85,7 +85,6 @@ pub fn survey<'a>(
 
 /// True if `found` can stand for a new backup with `header` for the keys `to`: it has the same
 /// content and origin, and is [sound](super::is_sound).
-#[doc(hidden)]
 pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Result<bool> {
     let Ok(old) = &found.header else { return Ok(false) };
     let is_same = old.cluster.is_some()

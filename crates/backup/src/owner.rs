@@ -41,7 +41,6 @@ impl Header {
     }
 
     /// True when this backup has commits of the same database that `other` lacks.
-    #[doc(hidden)]
     pub fn is_ahead_of(&self, other: &Header) -> bool {
         let is_same_database = self.database_id.is_some()
             && (&self.cluster, self.database_id) == (&other.cluster, other.database_id);

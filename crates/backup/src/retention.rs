@@ -35,7 +35,6 @@ impl Retention {
     /// Also gives up each backup whose successor is older than `since`. If unchanged databases get
     /// no backups, the count alone would keep deleted rows many times as long. `newest` must be later
     /// than `since`.
-    #[doc(hidden)]
     pub fn since(self, since: SystemTime, newest: &Header, earlier: &[Found]) -> Retention {
         let own = earlier.iter().filter(|it| it.header.as_ref().is_ok_and(|it| newest.owns(it)));
         let later = own.filter(|it| it.backup.taken >= since).count() as u64;

@@ -1,7 +1,7 @@
 //! Basics that all other crates use: ids, limits, clock, randomness, threads, and the classes of
 //! errors ([`Fate`]).
 //!
-//! Uses no files or sockets, and knows neither SQLite nor Raft.
+//! Reads no files but a user's [`text`], uses no sockets, and knows neither SQLite nor Raft.
 //!
 //! *Invariant*: a node gets its clock, randomness and threads from this crate. Tests and
 //! simulations pass in their own `Env`.
@@ -25,13 +25,13 @@ pub mod limits;
 #[cfg(feature = "node")]
 pub mod memory;
 mod permission;
-#[doc(hidden)]
 pub mod phrases;
 pub mod planted;
 pub mod quorum;
 mod sets;
 pub mod sql;
 pub mod sqlite_file;
+pub mod text;
 #[cfg(feature = "node")]
 pub mod threads;
 #[cfg(feature = "node")]

@@ -51,7 +51,7 @@ pub const ADVICE_NO_CHECK: &str = ", or use --no-check";
 pub const NOT_REMOVED: &str = "old backups cannot be removed";
 
 /// Returns the message for the failed statement of a batch. The first one has the number 1.
-pub fn in_batch(number: usize, why: impl std::fmt::Display) -> String {
+pub fn in_batch(number: u32, why: impl std::fmt::Display) -> String {
     format!("statement {number} of the batch: {why}")
 }
 

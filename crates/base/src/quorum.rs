@@ -9,11 +9,9 @@ use crate::phrases::NO_LEADER;
 
 /// While a majority answers, this time without a leader needs no warning. An election between
 /// distant members or on slow disks takes several seconds.
-#[doc(hidden)]
 pub const ELECTION_PATIENCE: Duration = Duration::from_secs(10);
 
 /// End of the sentence if a majority answers.
-#[doc(hidden)]
 pub const MAJORITY_ADVICE: &str =
     "; if this lasts, check the network between the members, and their disks";
 

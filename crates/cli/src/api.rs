@@ -6,7 +6,7 @@
 //! *Invariant*: a request other than a GET goes to a second member only if the first cannot have
 //! executed it.
 
-pub(crate) mod answers;
+pub mod answers;
 mod cluster;
 #[cfg(test)]
 mod tests;
@@ -121,11 +121,17 @@ impl Api {
         body: Value,
     ) -> Result<T> {
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        Ok(serde_json::from_slice(&self.send(method, path, body).await?)?)
+        let answer = self.send(method, path, body).await?;
+        serde_json::from_slice(&answer).context("the answer is not one of Quire 0.17 or later")
     }
 
     pub(crate) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.call_as(Method::GET, path, Value::Null).await
+    }
+
+    /// Returns the public keys for which the cluster encrypts.
+    pub(crate) async fn recipients(&self) -> Result<Vec<String>> {
+        Ok(self.get_as::<answers::Encryption>("/encryption").await?.recipients)
     }
 
     /// Returns the body of a successful answer. The error of any other is the node's message.
@@ -288,9 +294,9 @@ async fn transmit(address: &str, request: &Outgoing, deadline: Instant) -> Resul
     };
     match timeout_at(deadline, talk).await {
         Ok(Ok(answer)) => answer.unless_missed(address, request.method()),
-        Ok(Err(error)) => Err(Miss::Lost(format!(
-            "{address} did not answer (has it stopped, or does it run an earlier version?): {error}"
-        ))),
+        Ok(Err(error)) => {
+            Err(Miss::Lost(format!("{address} did not answer (has it stopped?): {error}")))
+        }
         Err(_) => Err(Miss::Lost(format!("{address} did not answer in time"))),
     }
 }
@@ -337,9 +343,4 @@ impl Answer {
         }
         Err(Refused { status: self.status, message }.into())
     }
-}
-
-/// Returns a JSON string without its quotes. Any other value gives the empty text.
-pub fn text(value: &serde_json::Value) -> &str {
-    value.as_str().unwrap_or_default()
 }

@@ -80,7 +80,7 @@ fn name_of(value: Option<impl ValueEnum>) -> Option<String> {
 
 impl LogArgs {
     /// Returns these settings and the values `set` of `--set` as flags for `quire serve`.
-    pub fn serve_flags(&self, set: &[String]) -> Vec<String> {
+    pub(crate) fn serve_flags(&self, set: &[String]) -> Vec<String> {
         let level = self.log_level.clone().map(|level| ["--log-level".to_owned(), level]);
         let format = name_of(self.log_format).map(|format| ["--log-format".to_owned(), format]);
         let set = set.iter().map(|text| ["--set".to_owned(), text.clone()]);
@@ -184,7 +184,11 @@ impl NodeArgs {
     }
 
     /// Same as [`NodeArgs::load`], but ignores the environment variables named in `variables`.
-    pub fn load_without(&self, variables: &[&str], log: &LogArgs) -> Result<Config, CommandError> {
+    pub(crate) fn load_without(
+        &self,
+        variables: &[&str],
+        log: &LogArgs,
+    ) -> Result<Config, CommandError> {
         let environment = std::env::vars_os()
             .filter(|(name, _)| variables.iter().all(|skipped| name != skipped))
             .filter_map(|(name, value)| {
@@ -332,7 +336,7 @@ pub fn parse_timeout(text: &str) -> Result<Duration, String> {
 
 /// Reads the value of `--timeout`. Unlike [`parse_timeout`], it takes any length: 0 means one
 /// second, and more than a year means a year.
-pub fn parse_wait(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_wait(text: &str) -> Result<Duration, String> {
     match parse_seconds_or_duration(text, "write a time such as 30s or 2m")? {
         Duration::ZERO => Ok(Duration::from_secs(1)),
         limit => Ok(limit.min(TIMEOUT_MAX)),

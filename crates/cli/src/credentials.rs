@@ -13,14 +13,14 @@ use clap::Args;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use quire_base::text::is_invisible;
 use quire_client::{Dial, Options, Stream, TlsDial};
 use quire_config::local::{CONTROL_SOCKET, TUNNEL, connect_control};
-use quire_text::is_invisible;
 
 use super::process::{CommandError, note};
 
 /// Address that stands for the node of the control socket.
-pub const THIS_NODE: &str = "unix:control.sock";
+pub(crate) const THIS_NODE: &str = "unix:control.sock";
 
 /// Data directories in which a command looks for a control socket, after `$QUIRE_DATA_DIR`.
 const USUAL_DIRS: [&str; 2] = ["data", "/var/lib/quire"];
@@ -60,7 +60,8 @@ impl CredentialArgs {
         let wrong = |path: &Path, why: &dyn std::fmt::Display| {
             CommandError::Usage(format!("{}: {why}", path.display()))
         };
-        let read = |path: &Path| quire_text::read_lines(path).map_err(|error| wrong(path, &error));
+        let read =
+            |path: &Path| quire_base::text::read_lines(path).map_err(|error| wrong(path, &error));
         let token = |path| only_token(&read(path)?).map_err(|why| wrong(path, &why));
         let token = self.token_file.as_deref().map(token).transpose()?;
         // A cluster without access control accepts an empty token.
@@ -95,9 +96,9 @@ fn only_token(text: &str) -> Result<String, String> {
 
 /// Reads a password's file. Blanks belong to the password. Invisible characters around it and
 /// blank lines after it do not.
-pub fn read_password(path: &Path) -> anyhow::Result<String> {
+pub(crate) fn read_password(path: &Path) -> anyhow::Result<String> {
     let name = path.display();
-    let text = quire_text::read(path).with_context(|| name.to_string())?;
+    let text = quire_base::text::read(path).with_context(|| name.to_string())?;
     let visible = text.trim_end_matches(|c: char| c.is_whitespace() || is_invisible(c)).len();
     let end = text[visible..].find(['\r', '\n']).map_or(text.len(), |at| visible + at);
     let password = text[..end].trim_matches(is_invisible);
@@ -111,7 +112,7 @@ pub fn read_password(path: &Path) -> anyhow::Result<String> {
 
 /// True if a command without `--server` goes through a control socket. Looks for one if the user
 /// has given no credentials.
-pub fn finds_control() -> bool {
+pub(crate) fn finds_control() -> bool {
     let given = GIVEN.get_or_init(Credentials::default);
     let find = || {
         let named = std::env::var_os("QUIRE_DATA_DIR").map(PathBuf::from);
@@ -127,7 +128,7 @@ pub fn finds_control() -> bool {
 }
 
 /// Returns the data directory in which [`finds_control`] has found a control socket.
-pub fn found_dir() -> Option<&'static Path> {
+pub(crate) fn found_dir() -> Option<&'static Path> {
     Some(&FOUND.get()?.as_ref()?.1)
 }
 

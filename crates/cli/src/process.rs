@@ -45,7 +45,7 @@ pub fn note(line: impl std::fmt::Display) {
 }
 
 /// Returns `text` as one word of a command that the user can paste.
-pub fn shell_word(text: &str) -> String {
+pub(crate) fn shell_word(text: &str) -> String {
     shlex::try_quote(text).unwrap_or(text.into()).into_owned()
 }
 
@@ -58,7 +58,7 @@ pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> Result<()> 
 
 /// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar
 /// is dropped.
-pub fn progress_bar(bytes: u64) -> ProgressBar {
+pub(crate) fn progress_bar(bytes: u64) -> ProgressBar {
     match ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left {msg}") {
         Ok(style) if bytes > 1 << 20 => ProgressBar::new(bytes).with_style(style),
         _ => ProgressBar::hidden(),
@@ -71,7 +71,7 @@ pub fn block_on<F: Future>(work: F) -> Result<F::Output, CommandError> {
 }
 
 /// Like [`block_on`], but does not wait for threads that still block, for example after Ctrl-C.
-pub fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> {
+pub(crate) fn block_on_detached<F: Future>(work: F) -> Result<F::Output, CommandError> {
     let runtime = runtime()?;
     let outcome = runtime.block_on(work.boxed_local());
     runtime.shutdown_background();

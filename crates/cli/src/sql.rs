@@ -49,7 +49,7 @@ pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitC
             );
             return interactive::run(args).await;
         }
-        _ => io::read_to_string(quire_text::Reader::new(io::stdin()))
+        _ => io::read_to_string(quire_base::text::Reader::new(io::stdin()))
             .context("cannot read standard input")?,
     };
     let out = escape::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());

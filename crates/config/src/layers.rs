@@ -144,7 +144,7 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
 /// around each, and the invisible characters that come with a file or a copied text.
 #[doc(hidden)]
 pub fn split_addresses(text: &str) -> Vec<String> {
-    let text = text.replace(quire_text::is_invisible, "");
+    let text = text.replace(quire_base::text::is_invisible, "");
     let addresses = text.split([',', '\r', '\n']).map(str::trim);
     addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect()
 }
@@ -159,7 +159,7 @@ fn tidy_addresses(list: Value) -> Value {
 
 fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
     let name = path.display();
-    let text = quire_text::read_lines(path).map_err(|error| {
+    let text = quire_base::text::read_lines(path).map_err(|error| {
         ConfigError(format!("{name}: cannot read the configuration file: {error}"))
     })?;
     let table: Table = text.parse().map_err(|error: toml::de::Error| {

@@ -47,8 +47,7 @@ impl Running {
             let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
                 let listener = bound.into_listener().map_err(text)?;
-                let node =
-                    dir.start_with_lookup(config, listener, Arc::new(connector), lookup).await;
+                let node = dir.start(config, listener, Arc::new(connector), lookup).await;
                 let node = node.map_err(|error| error.to_string())?;
                 let _ = started.send(());
                 let ended = watch(node, asked).await;

@@ -57,19 +57,19 @@ impl Location {
         self.embedded.is_none() && self.path.is_symlink() && !self.path.exists()
     }
 
-    /// See [`quire_text::read`].
+    /// See [`quire_base::text::read`].
     pub(crate) fn read(&self) -> io::Result<String> {
         match self.embedded {
-            Some(folder) => quire_text::decode(self.bytes_in(folder)?),
-            None => quire_text::read(&self.path),
+            Some(folder) => quire_base::text::decode(self.bytes_in(folder)?),
+            None => quire_base::text::read(&self.path),
         }
     }
 
-    /// See [`quire_text::read_lines`].
+    /// See [`quire_base::text::read_lines`].
     pub(crate) fn read_lines(&self) -> io::Result<String> {
         match self.embedded {
-            Some(_) => Ok(quire_text::tidy(&self.read()?)),
-            None => quire_text::read_lines(&self.path),
+            Some(_) => Ok(quire_base::text::tidy(&self.read()?)),
+            None => quire_base::text::read_lines(&self.path),
         }
     }
 

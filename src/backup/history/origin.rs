@@ -1,11 +1,12 @@
 //! Finds out what has made a database: from the cluster's records, or else from its log.
 
 use super::tenure::read_entry;
-use crate::member::origins::{self, Import};
+use crate::member::origins;
 use crate::member::{Failure, Member};
 use crate::raft::command::{Decoded, decode};
 use quire_backup::history::Origin;
 use quire_base::DatabaseId;
+use quire_cli::api::answers::Import;
 use quire_store::pages::Change;
 
 pub(crate) struct Provenance {
@@ -27,7 +28,10 @@ impl Provenance {
         noted: Option<Import>,
     ) -> Provenance {
         match noted {
-            Some(import) => Provenance { origin: Some(import.origin()), lineage: import.lineage },
+            Some(Import { is_copy, lineage, .. }) => {
+                let origin = if is_copy { Origin::Copied } else { Origin::Imported };
+                Provenance { origin: Some(origin), lineage }
+            }
             None => Provenance { origin: origin_in_log(member, id).await, lineage: None },
         }
     }

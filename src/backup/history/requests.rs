@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use serde::Serialize;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
-use super::status::{self, Status};
+use super::status;
 use super::waiting::{LOOK, flush_all, listed, named, refuse, running, state_of, while_leading};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
@@ -18,7 +17,8 @@ use quire_backup::encryption::Identities;
 use quire_backup::history::{Directory, Facts, Line, REPLAYED_BYTES_MAX, Report};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
-use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
+use quire_base::{DatabaseName, DatabaseSet};
+use quire_cli::api::answers::{ArchiveStatus, Flushed};
 
 /// Longest time for which a drop waits for a look at the archive's files.
 const CHECK_MAX: Duration = Duration::from_secs(2);
@@ -26,30 +26,19 @@ const CHECK_MAX: Duration = Duration::from_secs(2);
 /// Longest time for which the leader replays an archive for one request.
 pub(super) const REPLAY_MAX: Duration = Duration::from_secs(10);
 
-/// The archives that a request has brought up to date.
-#[derive(Serialize)]
-pub(crate) struct Flushed {
-    /// The newest last.
-    destinations: Vec<String>,
-    cluster: Option<String>,
-    /// The ids of their databases.
-    databases: Vec<DatabaseId>,
-}
-
-impl Flushed {
-    fn of(member: &Member, all: Vec<Archive>) -> Flushed {
-        let databases = all.iter().map(|it| it.id).collect();
-        let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
-        destinations.dedup();
-        Flushed { destinations, cluster: cluster_name(member.network().cluster()), databases }
-    }
+fn flushed(member: &Member, all: Vec<Archive>) -> Flushed {
+    let databases = all.iter().map(|it| it.id).collect();
+    let mut destinations: Vec<String> = all.into_iter().map(|it| it.destination).collect();
+    destinations.dedup();
+    let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
+    Flushed { destinations, cluster, databases }
 }
 
 /// Waits until the archive has all acknowledged commits, and knows that there are no others.
 pub(crate) async fn flush(member: &Arc<Member>, name: &DatabaseName) -> Result<Flushed, Failure> {
     let all = named(member, name).await?;
     flush_all(member, &all).await?;
-    Ok(Flushed::of(member, all))
+    Ok(flushed(member, all))
 }
 
 /// Adds a backup to the archive, so that its later versions need none of its present files. Waits for
@@ -92,7 +81,7 @@ pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result
     all.retain(|it| it.is_system() || set.contains(&it.database));
     flush_all(member, &all).await?;
     all.retain(Archive::is_system);
-    Ok(Flushed::of(member, all))
+    Ok(flushed(member, all))
 }
 
 /// Before a drop or a replacement: waits until the database's archive has a backup. Without one,
@@ -140,7 +129,7 @@ pub(crate) async fn wait_for_backup(
 pub(crate) async fn statuses(
     member: &Arc<Member>,
     only: Option<&str>,
-) -> Result<Vec<Status>, Failure> {
+) -> Result<Vec<ArchiveStatus>, Failure> {
     let mut all = listed(member).await?;
     all.retain(|it| it.is_system() || only.is_none_or(|name| it.database == name));
     let started = async {

@@ -8,8 +8,6 @@ pub(crate) mod sets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use serde::Serialize;
-
 use super::facts::wait_until_written;
 use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running, while_leading};
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
@@ -20,6 +18,7 @@ use quire_backup::history::{Directory, Facts, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
 use quire_base::{DatabaseId, DatabaseName, limits, millis};
+use quire_cli::api::answers::ArchiveChange;
 
 /// The time that an archive keeps, in seconds: from one to that of a hundred years.
 const KEEP: std::ops::RangeInclusive<u64> = 1..=36_500 * 86_400;
@@ -46,18 +45,8 @@ impl Wish {
     }
 }
 
-#[derive(Default, Serialize)]
-pub(crate) struct Outcome {
-    warning: Option<String>,
-    /// Only with [`Wish::keeps_history`]: nothing was changed, because the archive has a history of
-    /// this length, and would keep less.
-    kept_seconds: Option<u64>,
-}
-
-impl Outcome {
-    fn unchanged(kept_ms: u64) -> Outcome {
-        Outcome { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
-    }
+fn unchanged(kept_ms: u64) -> ArchiveChange {
+    ArchiveChange { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
 }
 
 /// A wish that is valid.
@@ -228,7 +217,7 @@ pub(crate) async fn turn_on(
     member: &Arc<Member>,
     name: &DatabaseName,
     wish: &Wish,
-) -> Result<Outcome, Failure> {
+) -> Result<ArchiveChange, Failure> {
     let all = listed(member).await?;
     let setting = Setting::check(wish, &all).await?;
     let id = member.existing(name).await?.id();
@@ -242,7 +231,7 @@ pub(crate) async fn turn_on(
     if wish.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
-        return Ok(Outcome::unchanged(kept_ms));
+        return Ok(unchanged(kept_ms));
     }
     let only_shortens = is_on && shortened_ms.is_some();
     let needed = all.iter().filter(|it| it.id == id || it.is_system()).collect();
@@ -259,7 +248,7 @@ pub(crate) async fn turn_on(
         && !is_on
         && let Some(age_ms) = setting.age_of_old_files(member, id, target.keep_ms).await?
     {
-        return Ok(Outcome::unchanged(age_ms));
+        return Ok(unchanged(age_ms));
     }
 
     let mut edits = Vec::from_iter(restart);
@@ -278,7 +267,7 @@ pub(crate) async fn turn_on(
     edits.extend(wish.interval_for(name.to_string()));
     settings.edit(edits).await?;
     drop(settings);
-    Ok(Outcome { warning: warn_of_members(member).await, ..Outcome::default() })
+    Ok(ArchiveChange { warning: warn_of_members(member).await, ..ArchiveChange::default() })
 }
 
 /// True when the database `id` has an archive at `destination`. Fails if it has one elsewhere.

@@ -2,43 +2,18 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
-
 use super::facts::Keeper;
 use crate::member::archives::EVERY_MIN;
 use crate::member::{ArchiveKey, ArchiveState, Member};
 use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
+use quire_cli::api::answers::ArchiveStatus;
 
 /// Lag at which an archive is a concern. The wait for its interval or its turn is extra.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
 /// Time for which a gap is a concern.
 const GAP_TOLD_FOR: Duration = Duration::from_secs(24 * 3600);
-
-#[derive(Serialize)]
-pub(crate) struct Status {
-    #[serde(skip)]
-    pub id: DatabaseId,
-    pub database: String,
-    pub destination: String,
-    pub keep_seconds: u64,
-    pub every_seconds: u64,
-    /// The last version in the archive. `None` until the archive is known to follow the database.
-    pub version: Option<u64>,
-    /// All commits that are older than this are in the archive.
-    pub lag_seconds: f64,
-    pub is_dropped: bool,
-    /// Milliseconds since 1970.
-    pub gaps: Vec<u64>,
-    pub error: Option<String>,
-    /// What `quire health` says about this archive.
-    pub concern: Option<String>,
-    /// True when the cluster's keys of today suffice to restore the newest version.
-    pub has_current_keys: bool,
-    #[serde(skip)]
-    pub keys: Option<String>,
-}
 
 /// What is wrong with an archive.
 enum Trouble {
@@ -87,10 +62,10 @@ fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trou
     }
 }
 
-fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> Status {
+fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> ArchiveStatus {
     // A run carries the mark of its gap for as long as its leader leads.
     let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
-    Status {
+    ArchiveStatus {
         id,
         database: state.database.clone(),
         destination,
@@ -108,17 +83,15 @@ fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) 
 }
 
 /// Returns none on a follower.
-pub(crate) fn all(member: &Member) -> Vec<Status> {
+pub(crate) fn all(member: &Member) -> Vec<ArchiveStatus> {
     let states = member.archiving().states.lock().clone();
     states.into_iter().map(|(key, state)| status(member, key, &state.borrow())).collect()
 }
 
-impl Status {
-    /// Returns the lag beyond an interval that the operator has chosen, for alerts.
-    pub(crate) fn unexpected_lag_seconds(&self) -> f64 {
-        let chosen = Duration::from_secs(self.every_seconds).saturating_sub(EVERY_MIN);
-        (self.lag_seconds - chosen.as_secs_f64()).max(0.0)
-    }
+/// Returns the lag beyond an interval that the operator has chosen, for alerts.
+pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
+    let chosen = Duration::from_secs(status.every_seconds).saturating_sub(EVERY_MIN);
+    (status.lag_seconds - chosen.as_secs_f64()).max(0.0)
 }
 
 /// Says so if two copies of the cluster have written to an archive within the kept time. The facts

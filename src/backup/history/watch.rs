@@ -22,7 +22,7 @@ use super::{facts, status};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals, Rules};
 use crate::member::{AppliedEnd, ArchiveKey, ArchiveState, Concern, Member, Parked};
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 /// Time between two rounds of the task. It grows with their work.
@@ -288,7 +288,7 @@ fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
         || store.name().as_str() != parked.database
 }
 
-/// Answers [`Inquiry::Archive`] with the first index that the archives need, and their concern.
+/// Answers [`Question::Archive`] with the first index that the archives need, and their concern.
 pub(crate) fn answer(member: &Member) -> Bytes {
     let concern = member.concerns().text(Concern::Archive).unwrap_or_default();
     [&member.archiving().needs().to_le_bytes(), concern.as_bytes()].concat().into()
@@ -298,7 +298,8 @@ pub(crate) fn answer(member: &Member) -> Bytes {
 /// Without an answer, both stay as they are.
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
-    let answer = member.network().inquire(leader, &address, Inquiry::Archive, ANSWER_MAX).await;
+    let answer =
+        member.network().call(leader, &address, Question::Archive, Bytes::new(), ANSWER_MAX).await;
     let Some((needs, concern)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
         return;
     };

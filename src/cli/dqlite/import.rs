@@ -170,7 +170,7 @@ async fn fill(
     config.limits.databases = u32::MAX;
     config.limits.log_keep_bytes = limits::LOG_SEGMENT_BYTES;
     let (_unused, connections) = tokio::sync::mpsc::channel(1);
-    let node = dir.start(config, Listener::Streams(connections), Arc::new(NodeDial)).await?;
+    let node = dir.start(config, Listener::Streams(connections), Arc::new(NodeDial), None).await?;
     let client = node.client(Options::default());
 
     let sent = async {

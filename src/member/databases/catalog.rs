@@ -1,7 +1,4 @@
 //! On the leader: creates, renames and drops databases. Each change is one log entry.
-//!
-//! *Invariant*: the first change of the catalog is proposed only if no answering member runs an
-//! earlier build, because such a member would refuse the entry and all later ones.
 
 use std::sync::Arc;
 
@@ -88,7 +85,7 @@ impl Databases {
     /// the limit by one database each.
     pub(super) fn check_database_count(&self) -> Result<(), Failure> {
         let count = self.shared.catalog.count_visible();
-        if count >= self.shared.options.databases_max {
+        if count >= self.shared.config.limits.databases as usize {
             return Err(Failure::TooManyDatabases(count));
         }
         Ok(())

@@ -16,17 +16,18 @@ use tokio::sync::Notify;
 use crate::sqlite::connection::statistics::Analyzed;
 use crate::sqlite::link::schema_cookie;
 use crate::sqlite::{
-    AllRows, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, RequestClock, SqlError,
-    Surplus, TempSpace, TimeLimit, Value, View,
+    AllRows, Budget, CONCURRENT_TABLE, Cancel, Connection, ConnectionOptions, Invocation,
+    RequestClock, SqlError, Surplus, TempSpace, TimeLimit, Value, View,
 };
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Env, Permission, ReadLevel, limits};
+use quire_config::Config;
 use quire_store::pages::{Removal, Store};
 
 use super::concurrency::Concurrency;
 use super::queue::Writer;
 use super::write::{SlotGuard, WriteSlot};
-use crate::member::{Failure, MemberOptions};
+use crate::member::Failure;
 
 /// Set of statement shapes. A shape is the hash of a statement's text without its literals. The set
 /// is a table of fixed size: if two shapes map to the same index, the newer replaces the older.
@@ -141,7 +142,7 @@ impl Database {
     pub fn new(
         store: Arc<Store>,
         env: &Env,
-        options: &MemberOptions,
+        config: &Config,
         space: &Arc<TempSpace>,
         published: &Arc<Notify>,
         idle: &Arc<Account>,
@@ -150,11 +151,12 @@ impl Database {
         let base = ConnectionOptions {
             view: View::Head,
             shared: true,
-            transaction_bytes_max: options.transaction_bytes_max,
+            transaction_bytes_max: config.limits.transaction_bytes,
             cache_kib: limits::WRITER_CACHE_KIB.min(idle.cache_kib_max()),
             space: space.clone(),
-            time_limit: options
-                .statement_max
+            time_limit: config
+                .timeouts
+                .statement
                 .map(|max| TimeLimit { clock: env.clock.clone(), max }),
             requests: requests.clone(),
         };
@@ -229,7 +231,7 @@ impl Database {
     }
 
     /// Says what happened, if the database was dropped, replaced or renamed.
-    pub fn departure(&self) -> Option<String> {
+    pub(crate) fn departure(&self) -> Option<String> {
         let what = match self.store.removal() {
             Some(Removal::Dropped) => "dropped",
             Some(Removal::Replaced) => "replaced",
@@ -241,7 +243,7 @@ impl Database {
 
     /// Returns a future that ends when the next version is applied, or at the next rewind. Callers
     /// share one wait, so those that give up leave nothing in the store.
-    pub fn next_version(&self) -> NextVersion {
+    pub(crate) fn next_version(&self) -> NextVersion {
         let mut watched = self.watched.lock();
         let next = (self.store.applied().version + 1, self.store.epoch());
         match &*watched {
@@ -277,20 +279,20 @@ impl Database {
 
     /// Returns true if a statement of this shape ran too long on a thread that serves sockets. To
     /// save work, the closure `shape` is called only while some statement is marked as slow.
-    pub fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
+    pub(crate) fn is_slow(&self, shape: impl FnOnce() -> u64) -> bool {
         !self.slow.is_empty() && self.slow.has(shape())
     }
 
     /// Notes that a statement of this shape is slow, or is slow no longer.
-    pub fn note_slow(&self, shape: u64, slow: bool) {
+    pub(crate) fn note_slow(&self, shape: u64, slow: bool) {
         self.slow.set(shape, slow);
     }
 
-    pub fn note_quick(&self, shape: u64, quick: bool) {
+    pub(crate) fn note_quick(&self, shape: u64, quick: bool) {
         self.quick.set(shape, quick);
     }
 
-    pub fn wake_proposer(&self) {
+    pub(crate) fn wake_proposer(&self) {
         self.published.notify_one();
     }
 
@@ -347,7 +349,7 @@ impl Database {
         Ok(Borrowed { connection, epoch })
     }
 
-    pub fn return_reader(&self, borrowed: Borrowed) {
+    pub(crate) fn return_reader(&self, borrowed: Borrowed) {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
         self.readers.put(borrowed, limits::IDLE_CONNECTIONS_MAX);
@@ -367,7 +369,12 @@ impl Database {
         sql: &str,
     ) -> Result<Vec<Vec<Value>>, SqlError> {
         let (reader, mut rows) = (self.reader(account, Permission::Admin)?, AllRows::default());
-        let ran = reader.connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows);
+        let ran = reader.connection.execute(
+            Invocation::new(sql, &[], Surplus::Refused),
+            Budget::Unlimited,
+            &Cancel::default(),
+            &mut rows,
+        );
         self.return_reader(reader);
         match ran {
             Err(error) if error.is_no_table() => Ok(Vec::new()),
@@ -377,7 +384,7 @@ impl Database {
 
     /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.
     /// The connection must have no other state of its session, such as temporary tables.
-    pub fn return_own(&self, borrowed: Borrowed) {
+    pub(crate) fn return_own(&self, borrowed: Borrowed) {
         let Borrowed { connection, epoch } = borrowed;
         connection.roll_back();
         connection.link().allow_write(false);

@@ -253,7 +253,7 @@ impl Databases {
         self.reads.confirm_by_quorum().await?;
         self.find_import(id).ok_or_else(|| self.no_import())?;
         let database = self.open_existing(&DatabaseName::hidden(id)).await?;
-        let slot = database.slot().take(0, self.shared.options.import_idle_max, cancel).await?;
+        let slot = database.slot().take(0, self.shared.config.timeouts.import, cancel).await?;
         self.wait_for_head(database.store()).await?;
         // The previous holder of the slot may have finished or cancelled the import.
         self.find_import(id).ok_or_else(|| self.no_import())?;
@@ -262,7 +262,7 @@ impl Databases {
 
     pub(crate) async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
         let waiting = store.wait_applied(store.head().version, store.epoch()).resolved();
-        match tokio::time::timeout(self.shared.options.commit_timeout, waiting).await {
+        match tokio::time::timeout(limits::COMMIT_TIMEOUT, waiting).await {
             Ok(Resolution::Applied) => Ok(()),
             // The client asks the next leader where to continue, so nothing is done twice.
             Ok(Resolution::Dropped { .. }) | Err(_) => Err(Failure::NotLeader),
@@ -282,7 +282,7 @@ impl Databases {
     fn no_import(&self) -> Failure {
         Failure::Refused(format!(
             "the import is gone: it was cancelled, or it was silent for {} (timeouts.import)",
-            humantime::format_duration(self.shared.options.import_idle_max)
+            humantime::format_duration(self.shared.config.timeouts.import)
         ))
     }
 
@@ -336,7 +336,7 @@ impl Databases {
             };
             idle = imports.iter().map(since).collect();
             for (id, (_, since)) in &idle {
-                if now.saturating_sub(*since) > self.shared.options.import_idle_max
+                if now.saturating_sub(*since) > self.shared.config.timeouts.import
                     && self.cancel_import(*id).await.is_ok()
                 {
                     tracing::warn!(id, "an abandoned import was removed");

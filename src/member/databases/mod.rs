@@ -79,7 +79,7 @@ impl Databases {
         let (space, published) = (&self.space, self.leader.proposer());
         let (idle, requests) = (&self.idle, &self.requests);
         let database =
-            Database::new(store, env, &self.shared.options, space, published, idle, requests);
+            Database::new(store, env, &self.shared.config, space, published, idle, requests);
         if database.name() != name {
             // The database was renamed since the lookup.
             return None;

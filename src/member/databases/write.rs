@@ -113,7 +113,7 @@ impl SlotGuard {
         Some((of, connection))
     }
 
-    pub fn keep_warm(&self, epoch: u64, connection: Box<Connection>) {
+    pub(crate) fn keep_warm(&self, epoch: u64, connection: Box<Connection>) {
         connection.roll_back();
         connection.link().allow_write(false);
         connection.put_aside();

@@ -2,7 +2,7 @@
 //! database that records its changes.
 //!
 //! A member without the hook tells all others so, every few seconds. Other members send nothing,
-//! unless an operator turns a recording on. A member that refuses [`Inquiry::Build`] is unknown.
+//! unless an operator turns a recording on. A member that refuses [`Question::Build`] is unknown.
 //!
 //! *Invariant*: there is at most one report for each member, and each report expires.
 
@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::member::{Concern, Failure, Shared};
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use crate::sqlite::preupdate;
 use quire_base::{DatabaseName, MemberInfo, NodeId};
 
@@ -102,7 +102,7 @@ impl Builds {
         }
     }
 
-    /// Answers [`Inquiry::Build`] with this member's own report.
+    /// Answers [`Question::Build`] with this member's own report.
     pub(crate) fn answer_build(&self, from: NodeId, report: &[u8]) -> Bytes {
         self.note_build(from, report);
         self.own_build()
@@ -142,7 +142,7 @@ impl Builds {
         let exchange = |MemberInfo { id, address, .. }| async move {
             let own = self.own_build();
             let asked =
-                self.shared.network.inquire_at(id, &address, Inquiry::Build, own, ANSWER_MAX);
+                self.shared.network.call_address(id, &address, Question::Build, own, ANSWER_MAX);
             if let Ok(report) = asked.await {
                 self.note_build(id, &report);
             }

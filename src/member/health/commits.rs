@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::member::Shared;
 use crate::raft::messages::Question;
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, quorum};
 
 /// If no check finds a lease for this long, the leader measures its round trips.
@@ -63,8 +64,7 @@ impl CommitWatch {
         }
 
         let (index, since) = self.findings.lock().uncommitted?;
-        let limit = self.shared.options.commit_timeout;
-        if since.elapsed() < limit || index != self.first_uncommitted() {
+        if since.elapsed() < COMMIT_TIMEOUT || index != self.first_uncommitted() {
             return None;
         }
         let lags = self.shared.core.lags();
@@ -73,7 +73,7 @@ impl CommitWatch {
         Some(format!(
             "writes have waited for over {} s, because the voters {late:?} do not store them: \
              check their disks and the network",
-            limit.as_secs()
+            COMMIT_TIMEOUT.as_secs()
         ))
     }
 

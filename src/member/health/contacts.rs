@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -13,7 +14,7 @@ use crate::member::Shared;
 use crate::raft::CoreView;
 use crate::raft::calls::CallError;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use quire_base::quorum::{self, Reachability};
 use quire_base::{MemberInfo, NodeId};
 
@@ -77,7 +78,12 @@ impl Contacts {
     pub(super) async fn ask_around(&self, view: &CoreView) {
         let others = view.members.iter().filter(|member| member.id != self.shared.id);
         let ask = others.map(|MemberInfo { id, address, .. }| async move {
-            match self.shared.network.inquire(*id, address, Inquiry::Abstention, ANSWER_MAX).await {
+            match self
+                .shared
+                .network
+                .call(*id, address, Question::Abstention, Bytes::new(), ANSWER_MAX)
+                .await
+            {
                 Ok(why) if !why.is_empty() => (*id, Some(why.escape_ascii().to_string())),
                 answer => (*id, trouble(answer.err()).map(|how| self.with_lookup(how, address))),
             }

@@ -271,7 +271,7 @@ impl Diagnosis {
         self.abstention().is_empty()
     }
 
-    /// Answers `Inquiry::Abstention`.
+    /// Answers `Question::Abstention`.
     pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
         let heard = *self.heard.lock();
         if heard.is_some_and(|(leader, _)| leader == from) {
@@ -391,7 +391,7 @@ impl Diagnosis {
 
     /// True if this node is a leader that hears no quorum, or a follower that hears no leader.
     pub(crate) fn is_leaderless(&self, view: &CoreView) -> bool {
-        let silence = SILENCE_MIN.max(self.shared.options.lease * 2);
+        let silence = SILENCE_MIN.max(self.shared.lease() * 2);
         if self.began.elapsed() < silence {
             return false;
         }

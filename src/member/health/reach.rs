@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::contacts::trouble;
 use crate::member::{Leader, Shared};
 use crate::raft::calls::CallError;
-use crate::raft::messages::{Inquiry, PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, Question};
 use quire_base::codec::Reader;
 use quire_base::{MemberInfo, NodeId, address, quorum};
 
@@ -103,7 +103,7 @@ impl Reach {
         is_followed.then(|| format!("it hears the leader, but cannot connect to it: {how}"))
     }
 
-    /// Answers [`Inquiry::Dial`].
+    /// Answers [`Question::Dial`].
     pub(crate) async fn answer_dial(
         &self,
         from: NodeId,
@@ -156,7 +156,7 @@ impl Reach {
         let body = Bytes::copy_from_slice(&target.to_le_bytes());
         let limit = self.patience() + SILENCE_MAX;
         let network = &self.shared.network;
-        match network.inquire_with(member.id, &member.address, Inquiry::Dial, body, limit).await {
+        match network.call(member.id, &member.address, Question::Dial, body, limit).await {
             Ok(how) if how.is_empty() => Some(Report::Dialed),
             Ok(how) => Some(Report::Failed(how.escape_ascii().to_string())),
             Err(CallError::Refused(_)) => Some(Report::CannotTell),

@@ -537,8 +537,6 @@ impl Repair {
         let body = Bytes::from(body.concat());
         for member in members {
             let asked = self.ask(member.id, &member.address, Question::Page, body.clone()).await;
-            // After an error, asks the next member. An older build of Quire may not know
-            // `Question::Page`.
             if let Some(content) = asked.ok().filter(|content| !content.is_empty()) {
                 return Ok(content);
             }

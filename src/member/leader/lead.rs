@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use super::{Leader, Leadership};
 use crate::raft::CoreView;
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_store::pages::Store;
 
@@ -84,11 +85,12 @@ impl Leader {
     /// log. Waiting for the committed entries is not enough. After a rewind in the same term, the
     /// log may still hold uncommitted deltas of this node, and new writes must build on them.
     async fn confirm_term(&self) -> bool {
-        let limit = self.shared.options.commit_timeout;
         let core = &self.shared.core;
-        let Ok(Ok(_)) = tokio::time::timeout(limit, core.read_index()).await else { return false };
+        let Ok(Ok(_)) = tokio::time::timeout(COMMIT_TIMEOUT, core.read_index()).await else {
+            return false;
+        };
         match core.progress() {
-            (Some(last), _) => core.wait_applied(last, limit).await,
+            (Some(last), _) => core.wait_applied(last, COMMIT_TIMEOUT).await,
             (None, _) => true,
         }
     }

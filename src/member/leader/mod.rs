@@ -17,6 +17,7 @@ use tokio::sync::{Notify, watch};
 use super::{Failure, Shared};
 use crate::raft::lease::LeaseGuard;
 use crate::raft::{ChangeFailure, Command, Outcome, WriteFailure, command};
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::{MemberInfo, NodeId, Worker};
 use stamps::{Stamp, next_stamp};
 
@@ -139,7 +140,7 @@ impl Leader {
         self.stamp(term).await;
         let written = self.shared.core.write(command, term).await;
         let applied = async { written?.applied().await };
-        match tokio::time::timeout(self.shared.options.commit_timeout, applied).await {
+        match tokio::time::timeout(COMMIT_TIMEOUT, applied).await {
             Ok(Ok(outcomes)) => outcomes.first().copied().ok_or(Failure::LeadershipLost),
             Ok(Err(WriteFailure::NotAppended)) => Err(Failure::NotLeader),
             Ok(Err(WriteFailure::Unknown)) | Err(_) => Err(Failure::LeadershipLost),

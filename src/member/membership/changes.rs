@@ -118,7 +118,7 @@ impl Membership {
         let voters = self.shared.voters();
         let majority = |voters: usize| voters / 2 + 1;
         let (now, then) = (majority(voters.len()), majority(voters.len().saturating_sub(1)));
-        let enough = majority(self.shared.options.roles.targets.voters).min(now);
+        let enough = majority(self.shared.config.roles.voters as usize).min(now);
         if !voters.contains(&id) || voters.len() == 1 || then >= enough {
             return Ok(());
         }

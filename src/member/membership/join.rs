@@ -18,7 +18,7 @@ const JOINER_MAX: Duration = Duration::from_secs(2);
 /// History of a node that asks to be a member, as that node reports it. Here a "vote" is a Raft
 /// vote that the node has stored on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Past {
+pub(crate) enum Past {
     /// The node has a log or a vote, but has never seen itself in a membership.
     Unknown,
     /// The node has no log and no vote.
@@ -34,11 +34,10 @@ pub enum Past {
 
 /// Answer to a node that asks to be a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum JoinAnswer {
+pub(crate) enum JoinAnswer {
     /// The node is a member, and the membership lists the address that the node gave.
     Member {
-        /// Number of log entries that the leader has applied. 0 if the leader runs an older build
-        /// of Quire, which does not send this number.
+        /// Number of log entries that the leader has applied.
         entries: u64,
     },
     /// The node was a member and was removed.
@@ -123,7 +122,7 @@ impl Membership {
     }
 
     /// Returns true if the node answers a ping at `address`. A refusal counts as an answer, because
-    /// an older build of Quire may refuse the ping.
+    /// a node that is starting refuses every question.
     async fn answers_at(&self, id: NodeId, address: &str) -> bool {
         matches!(self.ping(id, address, JOINER_MAX).await, Ok(_) | Err(CallError::Refused(_)))
     }
@@ -131,10 +130,9 @@ impl Membership {
     /// Returns true if different processes answer as this member at its listed address and at `to`.
     async fn runs_elsewhere(&self, known: &MemberInfo, to: &str) -> bool {
         let ask = |address| self.ping(known.id, address, ANSWER_MAX);
-        // Each process answers with its own random `run` number. An older build of Quire sends an
-        // empty answer, so the processes cannot be told apart and the result is false.
+        // Each process answers with its own random `run` number.
         let (listed, here) = tokio::join!(ask(&known.address), ask(to));
-        listed.is_ok_and(|run| !run.is_empty() && here.is_ok_and(|other| other != run))
+        listed.is_ok_and(|run| here.is_ok_and(|other| other != run))
     }
 
     async fn ping(&self, id: NodeId, address: &str, limit: Duration) -> Result<Bytes, CallError> {
@@ -159,7 +157,7 @@ impl Membership {
         // The member should vote again once it has caught up. The role manager arranges that
         // only if `roles.automatic` is on, and only if the number of voters was odd before the
         // removal. In the other cases the task below gives the vote back.
-        if known.votes() && (!self.shared.options.roles.automatic || voters.is_multiple_of(2)) {
+        if known.votes() && (!self.shared.config.roles.automatic || voters.is_multiple_of(2)) {
             let (core, id) = (self.shared.core.clone(), known.id);
             let owed_votes = self.owed_votes.clone();
             owed_votes.lock().insert(id);

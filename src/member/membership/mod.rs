@@ -7,7 +7,7 @@ mod changes;
 mod join;
 mod promotion;
 mod role_manager;
-pub(crate) mod roles;
+mod roles;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub(crate) struct Membership {
 impl Membership {
     pub(crate) fn new(shared: Arc<Shared>, leader: Arc<Leader>, reads: Arc<Reads>) -> Arc<Self> {
         Arc::new(Membership {
-            weight: AtomicU64::new(shared.options.weight),
+            weight: AtomicU64::new(shared.config.member.weight),
             run: shared.env.random.next_u64(),
             shared,
             leader,
@@ -66,7 +66,7 @@ impl Membership {
             // A successor with a shut gate must not hand leadership back to a leaving member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
             is_copy: !self.shared.network.promises().trust().is_settled(),
-            failure_domain: self.shared.options.failure_domain,
+            failure_domain: self.shared.config.member.failure_domain,
             weight: self.weight.load(Ordering::Relaxed),
             release: Release::OWN,
         }

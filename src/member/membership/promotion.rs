@@ -9,7 +9,7 @@ use super::Membership;
 use super::roles::gets_vote;
 use crate::member::shared::ANSWER_MAX;
 use crate::raft::calls::CallError;
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use quire_base::NodeId;
 
 /// A leader of 0.17 cannot tell. It promotes a member within this time after that has caught up.
@@ -27,14 +27,18 @@ impl Membership {
         }
 
         let Some((leader, address)) = shared.core.view().leader else { return true };
-        match shared.network.inquire(leader, &address, Inquiry::Promotion, ANSWER_MAX).await {
+        match shared
+            .network
+            .call(leader, &address, Question::Promotion, Bytes::new(), ANSWER_MAX)
+            .await
+        {
             Ok(answer) => answer[..] != NONE_DUE,
             Err(CallError::Refused(_)) => level_for < PROMOTION_MAX,
             Err(_) => true,
         }
     }
 
-    /// Answers [`Inquiry::Promotion`].
+    /// Answers [`Question::Promotion`].
     pub(crate) async fn answer_promotion(&self, from: NodeId) -> Bytes {
         // In this order, because a member becomes a voter before it is no longer owed its vote.
         let is_due = self.owed_votes.lock().contains(&from)
@@ -46,8 +50,8 @@ impl Membership {
 
     /// True if the role manager makes `id` a voter, once it sees that `id` has caught up.
     async fn is_chosen(&self, id: NodeId) -> bool {
-        let roles = &self.shared.options.roles;
+        let roles = &self.shared.config.roles;
         let led_for = self.shared.now().saturating_sub(self.leader.leads_since());
-        roles.automatic && gets_vote(id, self.shared.id, self.survey(led_for).await, roles.targets)
+        roles.automatic && gets_vote(id, self.shared.id, self.survey(led_for).await, roles)
     }
 }

@@ -19,10 +19,11 @@ use tokio::sync::Notify;
 use super::Membership;
 use super::roles::{MemberState, Next, next_change, successor_of};
 use crate::member::description::Description;
-use crate::member::{Concern, RoleOptions, Shared};
+use crate::member::{Concern, Shared};
 use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::{MemberInfo, NodeId, Role, address};
+use quire_config::Roles;
 
 /// Interval between two checks of the members.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -117,7 +118,7 @@ impl RoleManager {
         // voter's promise, which they must remember. So `survey` must run even if `roles.automatic`
         // is off.
         let mut known = membership.survey(self.led_for(now)).await;
-        if !shared.options.roles.automatic {
+        if !shared.config.roles.automatic {
             return candidates.joined.lock().clear();
         }
         // An operator may have changed a role while `survey` ran. Then `known` is out of date, and
@@ -132,12 +133,12 @@ impl RoleManager {
         }
         self.stalled.retain(|_, at| now.saturating_sub(*at) < STALLED_FOR);
         known.iter_mut().for_each(|of| of.ready &= !self.stalled.contains_key(&of.id));
-        let wanted = next_change(shared.id, &known, shared.options.roles.targets);
+        let wanted = next_change(shared.id, &known, &shared.config.roles);
         self.note(wanted, now);
         let Some(next) = wanted else { return candidates.forget(&known) };
         let promotes = !matches!(next, Next::Assign(_, Role::Spare));
         let prompt = promotes && !candidates.joined.lock().is_empty();
-        if prompt || self.is_stable(now, &shared.options.roles) {
+        if prompt || self.is_stable(now, &shared.config.roles) {
             self.carry_out(shared, next).await;
         }
     }
@@ -190,8 +191,8 @@ impl RoleManager {
         }
     }
 
-    fn is_stable(&self, now: Duration, options: &RoleOptions) -> bool {
-        let delay = STABLE_FOR.min(options.offline_after);
+    fn is_stable(&self, now: Duration, roles: &Roles) -> bool {
+        let delay = STABLE_FOR.min(roles.offline_after);
         let wanted = self.wanted.is_some_and(|(_, since)| now.saturating_sub(since) >= delay);
         wanted && now.saturating_sub(self.members.1) >= delay
     }
@@ -296,7 +297,7 @@ impl Membership {
         let members = self.shared.core.view().members;
         let descriptions = self.descriptions(&members, &silences).await;
         let remembered = self.candidates.note_described(&members, &descriptions);
-        let offline_after = self.shared.options.roles.offline_after;
+        let offline_after = self.shared.config.roles.offline_after;
         let known = |member: &MemberInfo| {
             let silence = match member.id == self.shared.id {
                 true => Some(Duration::ZERO),
@@ -351,7 +352,7 @@ impl Membership {
     /// On the leader: makes another member vote instead of `leaver`, which is about to stop.
     /// Returns false if no member can replace `leaver`, or if `roles.automatic` is off.
     pub(super) async fn replace(&self, leaver: NodeId) -> Result<bool, ChangeFailure> {
-        if !self.shared.options.roles.automatic {
+        if !self.shared.config.roles.automatic {
             return Ok(false);
         }
         let Some(successor) = self.find_successor_of(leaver).await else { return Ok(false) };

@@ -1,6 +1,6 @@
 //! Choice of the next change of a role, by the rules of dqlite's role management.
 //!
-//! A cluster grows to an odd number of voters, at most the target ([`Targets`]). A cluster that
+//! A cluster grows to an odd number of voters, at most the target (`roles.voters`). A cluster that
 //! grows to two members keeps one voter, because two voters would stop when either one fails.
 //! Members that do not vote become *stand-bys*, up to their target. The rest are *spares*. Both
 //! kinds get the log. If a stand-by and a spare are equally good as a new voter, the stand-by is
@@ -17,8 +17,8 @@
 
 use std::collections::BTreeMap;
 
-pub(crate) use crate::member::options::Targets;
 use quire_base::{NodeId, Role};
+use quire_config::Roles;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemberState {
@@ -45,7 +45,7 @@ pub(crate) enum Next {
 pub(crate) fn next_change(
     leader: NodeId,
     members: &[MemberState],
-    targets: Targets,
+    targets: &Roles,
 ) -> Option<Next> {
     let voters = InRole::of(members, Role::Voter);
     let wanted = voters_wanted(members, targets);
@@ -65,18 +65,18 @@ pub(crate) fn next_change(
         }
         let all = voters.online.len() + voters.offline.len();
         let surplus = voters.offline.first().copied().or_else(|| voters.worst_but(leader));
-        if let Some(surplus) = surplus.filter(|_| all > targets.voters) {
+        if let Some(surplus) = surplus.filter(|_| all > targets.voters as usize) {
             return Some(Next::Assign(surplus.id, Role::Spare));
         }
     }
     let standbys = InRole::of(members, Role::Standby);
-    if standbys.online.len() < targets.standbys
+    if standbys.online.len() < targets.standbys as usize
         && let Some(best) = best_candidate(members, &[Role::Spare], &standbys)
     {
         return Some(Next::Assign(best.id, Role::Standby));
     }
     let away = standbys.offline.first().copied();
-    let surplus = standbys.online.len() > targets.standbys;
+    let surplus = standbys.online.len() > targets.standbys as usize;
     let demoted = away.or_else(|| standbys.worst_but(leader).filter(|_| surplus));
     demoted.map(|member| Next::Assign(member.id, Role::Spare))
 }
@@ -99,7 +99,7 @@ pub(crate) fn gets_vote(
     id: NodeId,
     leader: NodeId,
     mut members: Vec<MemberState>,
-    targets: Targets,
+    targets: &Roles,
 ) -> bool {
     for member in members.iter_mut().filter(|member| member.id == id) {
         (member.online, member.ready) = (true, true);
@@ -130,9 +130,9 @@ pub(crate) fn successor_of(leaver: NodeId, members: &[MemberState]) -> Option<No
 
 /// Returns the number of voters to reach: the largest odd number that exceeds neither the target
 /// nor the number of members. An offline member counts as a member only if it is a voter.
-fn voters_wanted(members: &[MemberState], targets: Targets) -> usize {
+fn voters_wanted(members: &[MemberState], targets: &Roles) -> usize {
     let counted = |member: &&MemberState| member.online || member.role == Role::Voter;
-    let most = members.iter().filter(counted).count().min(targets.voters);
+    let most = members.iter().filter(counted).count().min(targets.voters as usize);
     if most.is_multiple_of(2) { most.saturating_sub(1).max(1) } else { most }
 }
 
@@ -198,7 +198,11 @@ fn of_another_domain(members: &[MemberState], voters: &InRole) -> Option<MemberS
 mod tests {
     use super::*;
 
-    const TARGETS: Targets = Targets { voters: 3, standbys: 3 };
+    const TARGETS: &Roles = &targets(3, 3);
+
+    const fn targets(voters: u32, standbys: u32) -> Roles {
+        Roles { automatic: true, voters, standbys, offline_after: std::time::Duration::ZERO }
+    }
 
     /// Builds members from letters: `V` voter, `S` stand-by, `-` spare. Lower case, or `.` for a
     /// spare, means offline. `n` is a spare that has not caught up.
@@ -232,7 +236,7 @@ mod tests {
     }
 
     /// Makes all changes in turn, and returns the members' final roles.
-    fn settled(mut members: Vec<MemberState>, targets: Targets) -> String {
+    fn settled(mut members: Vec<MemberState>, targets: &Roles) -> String {
         for _ in 0..50 {
             let next = next_change(1, &members, targets);
             let mut set = |id: NodeId, role| {
@@ -273,7 +277,7 @@ mod tests {
         assert_eq!(next("VV-"), Some(Next::Assign(3, Role::Voter)));
         assert_eq!(next("VVV-"), Some(Next::Assign(4, Role::Standby)));
         assert_eq!(settled(members("V---------"), TARGETS), "VVVSSS----");
-        let five = Targets { voters: 5, standbys: 0 };
+        let five = &targets(5, 0);
         assert_eq!(
             settled(members("V---"), five),
             "VVV-",
@@ -286,7 +290,7 @@ mod tests {
     fn a_cluster_shrinks() {
         assert_eq!(next("VVVV"), Some(Next::Assign(4, Role::Spare)), "an even number");
         assert_eq!(settled(members("VV"), TARGETS), "VV", "a third one was removed");
-        assert_eq!(settled(members("VVVVV"), Targets { voters: 1, standbys: 1 }), "VS---");
+        assert_eq!(settled(members("VVVVV"), &targets(1, 1)), "VS---");
         assert_eq!(next_change(4, &members("VVVV"), TARGETS), Some(Next::Assign(3, Role::Spare)));
     }
 

@@ -27,6 +27,7 @@ use super::{Failure, Leader, Shared};
 use crate::raft::config::without_drift;
 use crate::raft::messages::{PeerRefusal, Question};
 use crate::raft::terms::{TermRounds, own_term};
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_base::{Freshness, ReadLevel};
 use rounds::{Awake, Reader, Rounds};
@@ -78,14 +79,13 @@ impl Reads {
         loop {
             let waiting = self.rounds.gather(last).await;
             last = waiting.len();
-            let limit = self.shared.options.commit_timeout;
             // Skips the cheap round if a read of a follower is waiting. That follower must learn
             // the commit index before it can apply entries and answer. Only openraft's round sends
             // the commit index to followers.
             let terms = (!waiting.iter().any(|reader| reader.is_remote)).then_some(&mut terms);
             terms_are_late.as_mut().reset(Instant::now() + TERMS_ALONE_MAX);
             let round = self.round(terms, terms_are_late.as_mut());
-            let index = timeout(limit, round).await.ok().flatten();
+            let index = timeout(COMMIT_TIMEOUT, round).await.ok().flatten();
             for reader in waiting {
                 // An error means that the reader has stopped waiting.
                 let _ = reader.tell.send(index.ok_or(Failure::NotLeader));
@@ -120,8 +120,7 @@ impl Reads {
                 applied = by_openraft => return applied,
             },
         };
-        let limit = self.shared.options.commit_timeout;
-        self.shared.core.wait_applied(index, limit).await.then_some(index)
+        self.shared.core.wait_applied(index, COMMIT_TIMEOUT).await.then_some(index)
     }
 
     /// Waits until everything applied before the last stop is applied again. Until
@@ -191,9 +190,13 @@ impl Reads {
     /// applied on this node.
     pub(crate) async fn confirm_by_leader(&self) -> Result<(), Failure> {
         let (id, address) = self.leader.other_leader().ok_or(Failure::NotLeader)?;
-        let limit = self.shared.options.commit_timeout;
-        let asking =
-            self.shared.network.call(id, &address, Question::ReadIndex, Bytes::new(), limit);
+        let asking = self.shared.network.call(
+            id,
+            &address,
+            Question::ReadIndex,
+            Bytes::new(),
+            COMMIT_TIMEOUT,
+        );
         let mut leadership = self.leader.watch_leadership();
         let replaced = leadership.wait_for(|now| now.leader.as_ref().is_none_or(|it| it.0 != id));
         let asked = tokio::select! {
@@ -207,7 +210,8 @@ impl Reads {
             Failure::NotLeader
         })?;
         let bytes: [u8; 8] = answer.as_ref().try_into().map_err(|_| Failure::NotLeader)?;
-        let is_applied = self.shared.core.wait_applied(u64::from_le_bytes(bytes), limit).await;
+        let is_applied =
+            self.shared.core.wait_applied(u64::from_le_bytes(bytes), COMMIT_TIMEOUT).await;
         is_applied.then_some(()).ok_or(Failure::NotLeader)
     }
 
@@ -245,9 +249,8 @@ impl Reads {
         &self,
         staleness_max: Option<Duration>,
     ) -> Result<(), Failure> {
-        let limit = self.shared.options.commit_timeout;
         let mut recovered = self.recovered.subscribe();
-        let recovery = timeout(limit, recovered.wait_for(|done| *done));
+        let recovery = timeout(COMMIT_TIMEOUT, recovered.wait_for(|done| *done));
         if !matches!(recovery.await, Ok(Ok(_))) {
             let what = "this node has just started and has not applied its log again yet: retry \
                         later";
@@ -277,7 +280,7 @@ impl Reads {
         // A suspension would also hide the end of a short lease.
         let relied_on = age.max(self.waivers.short_lease());
         self.waivers.allow_lease(term, age, now)
-            && age < self.shared.options.lease.min(without_drift(granted))
+            && age < self.shared.lease().min(without_drift(granted))
             && self.awake.lock().for_the_last(relied_on, clock.asleep(), clock.monotonic())
     }
 }

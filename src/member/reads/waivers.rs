@@ -10,8 +10,7 @@
 //! the short lease, and then have their waivers again.
 //!
 //! *Invariant*: a lease read relies on no answer of a member that may have had a waiver at any time
-//! since it answered. A leader of 0.15 takes the waivers back for good, and so does any leader from
-//! a follower of 0.15. A member of 0.14 gives no waiver and takes none.
+//! since it answered.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,7 +27,7 @@ use super::super::shared::{ANSWER_MAX, Shared};
 use crate::raft::calls::CallError;
 use crate::raft::config::without_drift;
 use crate::raft::connection::ConnectError;
-use crate::raft::messages::{Inquiry, PeerRefusal, Question};
+use crate::raft::messages::{PeerRefusal, Question};
 use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{MemberInfo, NodeId, millis};
@@ -58,8 +57,8 @@ struct WaiverNotice {
     term: u64,
     number: u64,
     is_waived: bool,
-    /// Time after which a waiver that is taken back counts again. `None` from a leader of 0.15.
-    short_lease: Option<Duration>,
+    /// Time after which a waiver that is taken back counts again.
+    short_lease: Duration,
 }
 
 impl WaiverNotice {
@@ -67,8 +66,8 @@ impl WaiverNotice {
         let term = self.term.to_le_bytes();
         let number = self.number.to_le_bytes();
         let is_waived = [u8::from(self.is_waived)];
-        let short_lease = self.short_lease.map(|lease| millis(lease).to_le_bytes());
-        [&term[..], &number, &is_waived, short_lease.as_slice().as_flattened()].concat().into()
+        let short_lease = millis(self.short_lease).to_le_bytes();
+        [&term[..], &number, &is_waived, &short_lease].concat().into()
     }
 
     fn decode(body: &[u8]) -> Result<WaiverNotice, Malformed> {
@@ -77,11 +76,7 @@ impl WaiverNotice {
             term: reader.u64()?,
             number: reader.u64()?,
             is_waived: reader.u8()? == 1,
-            short_lease: if reader.is_empty() {
-                None
-            } else {
-                Some(Duration::from_millis(reader.u64()?))
-            },
+            short_lease: Duration::from_millis(reader.u64()?),
         })
     }
 }
@@ -118,7 +113,7 @@ impl Held {
             return None;
         }
         let is_waived = self.notice.is_waived || planted(Bug::ShortLeaseCut);
-        let wait = if is_waived { Duration::ZERO } else { self.notice.short_lease? };
+        let wait = if is_waived { Duration::ZERO } else { self.notice.short_lease };
         self.received_at.checked_add(wait)
     }
 }
@@ -153,7 +148,7 @@ impl Waivers {
 
     /// Returns the time for which this leader takes waivers back, in whole milliseconds.
     pub(super) fn short_lease(&self) -> Duration {
-        Duration::from_millis(millis(self.shared.options.lease / 2))
+        Duration::from_millis(millis(self.shared.lease() / 2))
     }
 
     /// Returns true if a lease read in `term` may rely on a quorum that has answered a request of
@@ -185,7 +180,7 @@ impl Waivers {
         // A holder does no harm if it has been silent for so long that it is not in the quorum.
         let may_be_in_quorum = |(id, silence): (NodeId, Option<Duration>)| {
             given.holders.get(&id).is_some_and(has_waiver)
-                && silence.is_some_and(|silence| silence <= age + self.shared.options.lease)
+                && silence.is_some_and(|silence| silence <= age + self.shared.lease())
         };
         !self.shared.core.silences().into_iter().any(may_be_in_quorum)
     }
@@ -226,8 +221,7 @@ impl Waivers {
         let now = self.shared.now();
         let is_waived = given.wanted_until <= now;
         let number = given.notice.number + 1;
-        given.notice =
-            WaiverNotice { term, number, is_waived, short_lease: Some(self.short_lease()) };
+        given.notice = WaiverNotice { term, number, is_waived, short_lease: self.short_lease() };
 
         // A member counts as a holder before the notice leaves, because its answer may be lost.
         others.retain(|member| member.votes() || given.holders.contains_key(&member.id));
@@ -253,11 +247,10 @@ impl Waivers {
         // A frozen member must not hold up the renewals for the others.
         let limit = if notice.is_waived { ANSWER_MAX } else { self.short_lease() / 2 };
         let sent_at = self.shared.now();
-        let inquiry =
-            network.inquire_with(member.id, &member.address, Inquiry::Waiver, body, limit);
+        let inquiry = network.call(member.id, &member.address, Question::Waiver, body, limit);
         let has_no_waiver = match timeout(limit, inquiry).await.unwrap_or(Err(CallError::Late)) {
             Ok(answer) => answer[..] == [0],
-            // The member knows no waivers, or has just started.
+            // The member has just started.
             Err(CallError::Refused(_)) => true,
             // Without an answer, the member may still have its waiver.
             Err(_) => false,
@@ -274,7 +267,7 @@ impl Waivers {
         }
     }
 
-    /// Answers [`Inquiry::Waiver`] with 1 if this member has a waiver, or has used one.
+    /// Answers [`Question::Waiver`] with 1 if this member has a waiver, or has used one.
     pub(crate) fn answer(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let notice = WaiverNotice::decode(body).map_err(PeerRefusal::new)?;
 
@@ -329,7 +322,7 @@ impl Waivers {
         let end = self.held.lock().waived_from(term);
         if let Some(left) = end.and_then(|end| end.checked_sub(self.shared.now())) {
             // If the leader's settings make it longer, the election timeout comes first.
-            sleep(left.min(self.shared.options.lease)).await;
+            sleep(left.min(self.shared.lease())).await;
         }
     }
 
@@ -387,17 +380,12 @@ impl Waivers {
 mod tests {
     use super::*;
 
-    /// A leader of 0.15 names no short lease, and relies on the whole one.
     #[test]
-    fn a_waiver_comes_back_only_if_the_leader_says_so() {
+    fn a_waiver_comes_back_after_the_short_lease() {
         let ms = Duration::from_millis;
-        let notice =
-            WaiverNotice { term: 3, number: 9, is_waived: false, short_lease: Some(ms(200)) };
-        let waived_from = |body: &[u8]| {
-            let notice = WaiverNotice::decode(body).unwrap();
-            Held { notice, received_at: ms(1000), used_in: 0 }.waived_from(3)
-        };
-        assert_eq!(waived_from(&notice.encode()), Some(ms(1200)));
-        assert_eq!(waived_from(&notice.encode()[..17]), None);
+        let notice = WaiverNotice { term: 3, number: 9, is_waived: false, short_lease: ms(200) };
+        let notice = WaiverNotice::decode(&notice.encode()).unwrap();
+        let held = Held { notice, received_at: ms(1000), used_in: 0 };
+        assert_eq!(held.waived_from(3), Some(ms(1200)));
     }
 }

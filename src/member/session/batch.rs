@@ -4,7 +4,6 @@
 use rusqlite::ffi;
 
 use crate::sqlite::{BatchStatement, Cancel, RowSink, SqlError, pragma};
-use quire_base::phrases;
 use quire_base::sql;
 
 use super::super::Failure;
@@ -41,8 +40,7 @@ impl Session {
                 Ok(_) => "it begins or ends a transaction",
                 Err(_) => "it is not one statement",
             };
-            let text = phrases::in_batch(number, wrong);
-            return Err(SqlError::new(ffi::SQLITE_ERROR, &text).into());
+            return Err(SqlError::new(ffi::SQLITE_ERROR, wrong).in_batch(number).into());
         }
         match statements.first() {
             Some(first) => self.check_request(&first.sql),

@@ -280,12 +280,6 @@ impl Session {
         Ok(())
     }
 
-    /// Refuses all statements until the client sends ROLLBACK. Call this after a failed COMMIT, if
-    /// the client expects its transaction to be open still, as it is in SQLite.
-    pub fn demand_rollback(&mut self) {
-        self.inherit_lost_transaction("its COMMIT failed");
-    }
-
     /// If the last COMMIT has failed, refuses all statements until the client sends BEGIN or
     /// ROLLBACK.
     pub(crate) fn hold_failed_commit(&mut self) {

@@ -54,7 +54,7 @@ impl Session {
 
     /// Returns true if a statement failed only because its store was replaced while it began.
     /// Nothing was executed. A [plain](Session::is_plain) session can repeat the statement.
-    pub fn met_replacement<T>(&self, result: &Result<T, Failure>) -> bool {
+    pub(crate) fn met_replacement<T>(&self, result: &Result<T, Failure>) -> bool {
         matches!(result, Err(Failure::NotLeader)) && self.database.is_outdated() && !self.state_lost
     }
 

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::{Connection, Published, Seen};
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
 use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{Freshness, ReadLevel};
@@ -127,7 +128,7 @@ impl Dependencies {
             return Ok(());
         }
 
-        let waited = match self.wait_for_commits(store, member.options().commit_timeout).await {
+        let waited = match self.wait_for_commits(store, COMMIT_TIMEOUT).await {
             Ok(()) => self.wait_for_reads(member, store, level).await,
             Err(failure) => Err(failure),
         };
@@ -169,7 +170,7 @@ impl Dependencies {
         let applied = async {
             for Read { seen, .. } in &self.reads {
                 let waiting = store.wait_applied(seen.version, seen.epoch);
-                let resolution = resolve(store, waiting, member.options().commit_timeout).await;
+                let resolution = resolve(store, waiting, COMMIT_TIMEOUT).await;
                 if resolution != Some(Resolution::Applied) {
                     return Err(Failure::NotLeader);
                 }

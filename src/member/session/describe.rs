@@ -33,7 +33,7 @@ impl Session {
     }
 
     /// Gives the columns of the one statement in `sql` to `sink`, without running the statement.
-    pub async fn describe_columns<S: RowSink + Send + 'static>(
+    pub(crate) async fn describe_columns<S: RowSink + Send + 'static>(
         &mut self,
         sql: &str,
         sink: S,

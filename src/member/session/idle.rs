@@ -35,12 +35,12 @@ impl Session {
     /// Waits until the open transaction has delayed other sessions for too long, in total or while
     /// its client is idle. `idle` is the value that [`Session::waited`] had when the client's last
     /// statement ended.
-    pub async fn blocks_others_too_long(&mut self, idle: Duration) {
+    pub(crate) async fn blocks_others_too_long(&mut self, idle: Duration) {
         self.idle_until_exceeded(idle).await;
     }
 
     /// Returns true if other sessions have waited too long for the open transaction in total.
-    pub fn is_overdue(&self) -> bool {
+    pub(crate) fn is_overdue(&self) -> bool {
         !self.is_exempt && self.own_slot().is_some_and(|slot| slot.is_overdue(self.total_limit()))
     }
 
@@ -66,13 +66,13 @@ impl Session {
     // values are extensible.
 
     fn idle_limit(&self) -> Limit {
-        let waited_max = self.member.options().idle_writer_max;
+        let waited_max = self.member.config().timeouts.idle_writer;
         let may_extend = self.member.config().timeouts.extend_idle_writer;
         Limit { waited_max, is_extensible: may_extend && waited_max == limits::IDLE_WRITER_MAX }
     }
 
     fn total_limit(&self) -> Limit {
-        let waited_max = self.member.options().transaction_max;
+        let waited_max = self.member.config().timeouts.transaction_max();
         let may_extend = self.member.config().timeouts.extend_transaction;
         Limit { waited_max, is_extensible: may_extend && waited_max == limits::TRANSACTION_MAX }
     }

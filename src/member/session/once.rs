@@ -44,7 +44,7 @@ impl Session {
 
     /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces
     /// `age`.
-    pub fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
+    pub(crate) fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
         self.set_request_within(id, age, after, Retention::default());
     }
 

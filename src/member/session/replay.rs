@@ -35,7 +35,7 @@ use rusqlite::ffi;
 
 use crate::metrics::series;
 use crate::sqlite::connection::Replayed;
-use crate::sqlite::{Cancel, Connection, SqlError};
+use crate::sqlite::{Budget, Cancel, Connection, SqlError};
 use quire_base::Permission;
 use quire_base::sql::{self, Control, Verb};
 
@@ -44,7 +44,7 @@ use super::super::executor::{Job, explain_displaced};
 use super::Session;
 use super::client_transaction::ended_because;
 use super::contention::{Fallback, Mode};
-use super::work::Work;
+use super::work::{Work, if_within_budget};
 
 // Both reasons complete `phrases::CONFLICT`, so they begin with "another transaction".
 const CONFLICTED: &str = "another transaction has changed what it had read";
@@ -331,7 +331,8 @@ impl Session {
 
         if !self.is_long
             && let Some(_permit) = self.member.executor.try_inline()
-            && let Some(replayed) = own.connection().try_short_replay(writers, cancel)
+            && let Some(replayed) =
+                if_within_budget(own.connection().replay(writers, Budget::Short, cancel))
         {
             self.own = Some(own);
             return Ok(replayed?);
@@ -339,7 +340,7 @@ impl Session {
 
         let job = if own.slot.is_some() { Job::Write } else { Job::Query };
         let stop = cancel.clone();
-        let replay = move || (own.connection().replay(writers, &stop), own);
+        let replay = move || (own.connection().replay(writers, Budget::Unlimited, &stop), own);
         let running = Box::pin(self.member.executor.run(job, None, cancel, replay));
         let ((replayed, own), is_displaced) = running.await?;
         self.own = Some(own);

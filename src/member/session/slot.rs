@@ -131,14 +131,14 @@ impl Session {
         self.member.disk_space.check_writable()?;
 
         let store = self.database.store();
-        let options = self.member.options();
+        let settings = &self.member.config().limits;
+        let all_bytes_max =
+            settings.run_ahead_bytes.saturating_mul(limits::RUN_AHEAD_SHARES as u64);
         loop {
             let (versions, bytes) = store.run_ahead();
-            let all_bytes_max =
-                options.run_ahead_bytes_max.saturating_mul(limits::RUN_AHEAD_SHARES);
-            let is_far_ahead = versions >= options.run_ahead_transactions_max
-                || bytes >= options.run_ahead_bytes_max
-                || (versions > 0 && store.node_run_ahead_bytes() >= all_bytes_max);
+            let is_far_ahead = versions >= settings.run_ahead_transactions as usize
+                || bytes as u64 >= settings.run_ahead_bytes
+                || (versions > 0 && store.node_run_ahead_bytes() as u64 >= all_bytes_max);
             if !is_far_ahead {
                 return Ok(());
             }

@@ -11,7 +11,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::sqlite::connection::Surplus;
 use crate::sqlite::connection::foreign_keys::{Actions, KeyRules, dropped_table};
 use crate::sqlite::{
-    BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError, Value,
+    BatchStatement, Budget, Cancel, Connection, Delivery, Invocation, Ran, Request, RowSink,
+    SqlError, Statements, Value,
 };
 use quire_base::sql::{self, Verb};
 
@@ -162,7 +163,8 @@ impl<S: RowSink> Work<S> {
         connection: &Connection,
     ) -> Option<Result<Ran, SqlError>> {
         let Work { sql, params, surplus, cancel, sink, .. } = self;
-        connection.try_short(sql, params, *surplus, cancel, sink)
+        let query = Invocation::new(sql, params, *surplus);
+        if_within_budget(connection.execute(query, Budget::Short, cancel, sink))
     }
 
     /// Converts the work to a query after [`Work::try_short_read`] returned `None`.
@@ -179,14 +181,7 @@ impl<S: RowSink> Work<S> {
         }
 
         let changes_before = connection.total_changes();
-        let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
-        let result = if !batch.is_empty() {
-            connection.try_short_batch(request.as_ref(), batch, cancel, sink)?
-        } else if let Some(request) = request {
-            connection.try_short_once(request, sql, params, *surplus, cancel, sink)?
-        } else {
-            connection.try_short(sql, params, *surplus, cancel, sink)?
-        };
+        let result = if_within_budget(self.execute(connection, Budget::Short))?;
         Some(Done::collect(connection, result, changes_before))
     }
 
@@ -200,25 +195,23 @@ impl<S: RowSink> Work<S> {
             KeyRules { in_transaction, ..self.keys.clone() }
         };
         connection.set_key_rules(self.needs_key_rules().then(rules));
-        let result = self.run(connection);
+        let result = self.execute(connection, Budget::Unlimited);
         // Another session may use the connection next.
         connection.set_key_rules(None);
 
         Done::collect(connection, result, changes_before)
     }
 
-    fn run(&mut self, connection: &Connection) -> Result<Ran, SqlError> {
-        let needs_undo = self.needs_undo(connection);
-        let Work { sql, params, surplus, batch, request, cancel, sink, .. } = self;
-        if !batch.is_empty() {
-            connection.run_batch(request.as_ref(), batch, cancel, sink)
-        } else if needs_undo {
-            connection.run_whole(request.as_ref(), sql, params, cancel, sink)
-        } else if let Some(request) = request {
-            connection.run_once(request, sql, params, *surplus, cancel, sink)
+    fn execute(&mut self, connection: &Connection, budget: Budget) -> Result<Ran, SqlError> {
+        let statements = if !self.batch.is_empty() {
+            Statements::Batch(&self.batch)
+        } else if budget == Budget::Unlimited && self.needs_undo(connection) {
+            Statements::Whole { sql: &self.sql, params: &self.params }
         } else {
-            connection.run(sql, params, *surplus, cancel, sink)
-        }
+            Statements::One { sql: &self.sql, params: &self.params, surplus: self.surplus }
+        };
+        let invocation = Invocation { statements, request: self.request.as_ref() };
+        connection.execute(invocation, budget, &self.cancel, &mut self.sink)
     }
 
     /// True if foreign keys are uncertain, or the work drops a table.
@@ -260,6 +253,11 @@ impl Done {
             has_changed: connection.total_changes() != changes_before,
         }
     }
+}
+
+/// Returns `None` if the work must run again, with [`Budget::Unlimited`].
+pub(super) fn if_within_budget<T>(result: Result<T, SqlError>) -> Option<Result<T, SqlError>> {
+    Some(result).filter(|result| !result.as_ref().is_err_and(SqlError::is_over_budget))
 }
 
 /// Returns the bytes of the texts and blobs among `params`.

@@ -9,47 +9,33 @@
 
 use std::sync::Arc;
 
-use serde::Serialize;
-
 use super::{lease_reads, replicas};
 use crate::member::{Failure, Member};
 use crate::sqlite::{CHANGES_TABLES, CONCURRENT_TABLE, SqlError};
 use quire_base::DatabaseName;
+use quire_cli::api::answers::Settings;
 
-#[derive(Serialize)]
-pub(crate) struct DatabaseSettings {
-    concurrent: bool,
-    changes: bool,
-    reads: &'static str,
-    replicas: bool,
-}
+/// On the leader.
+pub(crate) async fn read(member: &Arc<Member>, name: &DatabaseName) -> Result<Settings, Failure> {
+    member.confirm_by_quorum().await?;
+    let database = member.open_existing(name).await?;
+    let replicas = replicas::admits_readers(member, name).await?;
 
-impl DatabaseSettings {
-    /// On the leader.
-    pub(crate) async fn read(
-        member: &Arc<Member>,
-        name: &DatabaseName,
-    ) -> Result<DatabaseSettings, Failure> {
-        member.confirm_by_quorum().await?;
-        let database = member.open_existing(name).await?;
-        let replicas = replicas::admits_readers(member, name).await?;
-
-        let reader = member.clone();
-        let read = move || -> Result<DatabaseSettings, SqlError> {
-            let account = reader.memory().open_account();
-            let has_table = |table: &str| {
-                let find = format!("SELECT 1 FROM sqlite_schema WHERE name = '{table}'");
-                database.read_all(&account, &find).map(|rows| !rows.is_empty())
-            };
-            Ok(DatabaseSettings {
-                concurrent: has_table(CONCURRENT_TABLE.0)?,
-                changes: has_table(CHANGES_TABLES[0].0)?,
-                reads: lease_reads::level_of(&reader, &database)?.name(),
-                replicas,
-            })
+    let reader = member.clone();
+    let read = move || -> Result<Settings, SqlError> {
+        let account = reader.memory().open_account();
+        let has_table = |table: &str| {
+            let find = format!("SELECT 1 FROM sqlite_schema WHERE name = '{table}'");
+            database.read_all(&account, &find).map(|rows| !rows.is_empty())
         };
-        Ok(member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??)
-    }
+        Ok(Settings {
+            concurrent: has_table(CONCURRENT_TABLE.0)?,
+            changes: has_table(CHANGES_TABLES[0].0)?,
+            reads: lease_reads::level_of(&reader, &database)?.name().to_owned(),
+            replicas,
+        })
+    };
+    Ok(member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??)
 }
 
 /// On the leader, after a rename: moves the settings that go by name.

@@ -17,7 +17,9 @@ use rusqlite::ffi;
 
 use crate::member::Member;
 use crate::member::databases::database::Database;
-use crate::sqlite::{Cancel, Columns, Delivery, RowSink, SqlError, Surplus, Value, ValueRef};
+use crate::sqlite::{
+    Budget, Cancel, Columns, Delivery, Invocation, RowSink, SqlError, Surplus, Value, ValueRef,
+};
 use quire_base::{Permission, ReadLevel};
 
 /// A larger result is an error.
@@ -60,8 +62,12 @@ impl db::Database for LocalCopy {
             let mut sink = BoundedRows { rows: Vec::new(), bytes: 0, bytes_max };
             let params = values(query.params);
             let reader = database.reader(&account, Permission::Admin)?;
-            let ran =
-                reader.connection.run(&query.sql, &params, Surplus::Refused, &cancel, &mut sink);
+            let ran = reader.connection.execute(
+                Invocation::new(&query.sql, &params, Surplus::Refused),
+                Budget::Unlimited,
+                &cancel,
+                &mut sink,
+            );
             database.return_reader(reader);
 
             // The sink ends a page of events by refusing its next row.

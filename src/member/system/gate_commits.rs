@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use crate::member::{Failure, Member};
 use crate::sqlite::Value;
 use quire_base::DatabaseId;
+use quire_base::limits::COMMIT_TIMEOUT;
 use quire_store::pages::{Resolution, Store};
 
 /// The token by which a gate tells its connections from those that other members pass on.
@@ -75,7 +76,7 @@ async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {
     let mut last = noted;
     while let Some(epoch) = epochs.get(&(last + 1)) {
         let resolved = store.wait_applied(last + 1, *epoch).resolved();
-        match tokio::time::timeout(member.options().commit_timeout, resolved).await {
+        match tokio::time::timeout(COMMIT_TIMEOUT, resolved).await {
             Ok(Resolution::Applied) => last += 1,
             Ok(Resolution::Dropped { .. }) | Err(_) => break,
         }

@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde::Serialize;
-
 use crate::member::{Failure, Member};
 use crate::sqlite::Value;
 use quire_backup::history::Origin;
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
+use quire_cli::api::answers::Import;
 
 /// These follow the name in a request to import. A restore adds `SOURCE,LINEAGE`.
 pub(crate) const COPY: &str = "?copy";
@@ -29,37 +28,22 @@ const CREATE: &str = "CREATE TABLE IF NOT EXISTS origins(database INTEGER PRIMAR
 /// Rows that the table `copies` keeps, which only leaders of 0.16 write.
 const COPIES_MAX: i64 = 1000;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct Import {
-    pub is_copy: bool,
-    /// For a restore: the saved version, in the words of the command that has restored it.
-    pub source: Option<String>,
-    /// For a restore: the first database that it continues, as `CLUSTER-ID`.
-    pub lineage: Option<String>,
-}
-
-impl Import {
-    /// Splits the name in a request to import. What cannot be read stays in the name, which is then
-    /// invalid.
-    pub(crate) fn parse(text: &str) -> (&str, Import) {
-        if let Some(name) = text.strip_suffix(COPY) {
-            return (name, Import { is_copy: true, ..Import::default() });
-        }
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-@,".contains(&byte);
-        if let Some((name, mark)) = text.split_once(RESTORE)
-            && mark.len() <= MARK_BYTES_MAX
-            && mark.bytes().all(is_plain)
-            && let Some((source, lineage)) = mark.split_once(',')
-        {
-            let lineage = (!lineage.is_empty()).then(|| lineage.to_owned());
-            return (name, Import { is_copy: false, source: Some(source.to_owned()), lineage });
-        }
-        (text, Import::default())
+/// Splits the name in a request to import. What cannot be read stays in the name, which is then
+/// invalid.
+pub(crate) fn split_name(text: &str) -> (&str, Import) {
+    if let Some(name) = text.strip_suffix(COPY) {
+        return (name, Import { is_copy: true, ..Import::default() });
     }
-
-    pub(crate) fn origin(&self) -> Origin {
-        if self.is_copy { Origin::Copied } else { Origin::Imported }
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-@,".contains(&byte);
+    if let Some((name, mark)) = text.split_once(RESTORE)
+        && mark.len() <= MARK_BYTES_MAX
+        && mark.bytes().all(is_plain)
+        && let Some((source, lineage)) = mark.split_once(',')
+    {
+        let lineage = (!lineage.is_empty()).then(|| lineage.to_owned());
+        return (name, Import { is_copy: false, source: Some(source.to_owned()), lineage });
     }
+    (text, Import::default())
 }
 
 /// On the leader: notes what the import `id` is.
@@ -161,18 +145,18 @@ mod tests {
     fn the_stored_sample_is_read() {
         let connection = open_sample("origins-1.sql");
         connection.execute_batch(CREATE).unwrap();
-        let (_, restore) = Import::parse("shop?restore=3af0bf3e3249e19a-9@41,3af0bf3e3249e19a-4");
-        let (_, copy) = Import::parse("shop?copy");
+        let (_, restore) = split_name("shop?restore=3af0bf3e3249e19a-9@41,3af0bf3e3249e19a-4");
+        let (_, copy) = split_name("shop?copy");
         let expected = [(7, Import::default()), (12, copy), (20, restore)];
         assert_eq!(imports_in(rows(&connection, "SELECT * FROM origins")), expected.into());
     }
 
     #[test]
     fn only_a_plain_mark_is_taken_from_a_name() {
-        assert_eq!(Import::parse("a?restore=0f,").1.lineage, None);
+        assert_eq!(split_name("a?restore=0f,").1.lineage, None);
         let long = format!("a?restore={},", "0".repeat(MARK_BYTES_MAX));
         for text in ["a", "a?restore=0f", "a?restore=0f,'", "a?other", &long] {
-            assert_eq!(Import::parse(text), (text, Import::default()));
+            assert_eq!(split_name(text), (text, Import::default()));
         }
     }
 

@@ -37,7 +37,7 @@ impl Member {
         cancel: &Cancel,
     ) -> Result<SlotGuard, Failure> {
         let database = self.open_existing(&target.name).await?;
-        let slot = database.slot().take(0, self.options().busy_timeout, cancel).await?;
+        let slot = database.slot().take(0, self.config().timeouts.busy, cancel).await?;
         let store = database.store();
         self.databases.wait_for_head(store).await?;
 

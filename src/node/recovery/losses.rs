@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::member::{Concern, Member, losses};
 use crate::raft::divergence::{History, Suspect};
-use crate::raft::messages::Inquiry;
+use crate::raft::messages::Question;
 use quire_base::{DatabaseName, Executor, NodeId};
 use quire_disk::{self, Disk};
 use quire_store::log::{Log, LogId};
@@ -48,7 +48,7 @@ pub(crate) fn advice_for_host(data: &Path) -> String {
     )
 }
 
-/// Body of [`Inquiry::Stop`]: the member's last committed entry.
+/// Body of [`Question::Stop`]: the member's last committed entry.
 pub(crate) fn encode_stop(committed: LogId) -> Vec<u8> {
     [committed.term, committed.index].map(u64::to_le_bytes).concat()
 }
@@ -166,7 +166,8 @@ impl LossWatch {
         self.history.forget_suspect(holder);
         let address = member.network().address_of(holder).ok_or("it is no member")?;
         let body = encode_stop(suspect.committed).into();
-        let told = member.network().inquire_at(holder, &address, Inquiry::Stop, body, ANSWER_MAX);
+        let told =
+            member.network().call_address(holder, &address, Question::Stop, body, ANSWER_MAX);
         told.await.map(drop).map_err(|error| error.to_string())
     }
 

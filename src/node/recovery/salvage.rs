@@ -9,7 +9,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::raft::machine::replay;
-use crate::sqlite::{AllRows, Cancel, Connection, ConnectionOptions, Surplus, TempSpace, View};
+use crate::sqlite::{
+    AllRows, Budget, Cancel, Connection, ConnectionOptions, Invocation, Surplus, TempSpace, View,
+};
 use quire_base::{DatabaseName, limits};
 use quire_disk::Disk;
 use quire_store::log::ReadOnlyLog;
@@ -78,7 +80,12 @@ pub(crate) fn finds_in_system(disk: &Arc<dyn Disk>, queries: &[&str]) -> Result<
     let connection = Connection::open(store, &options).map_err(failed)?;
     let mut rows = AllRows::default();
     for sql in queries {
-        match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut rows) {
+        match connection.execute(
+            Invocation::new(sql, &[], Surplus::Refused),
+            Budget::Unlimited,
+            &Cancel::default(),
+            &mut rows,
+        ) {
             Err(error) if !error.is_no_table() => return Err(failed(error)),
             _ if !rows.0.is_empty() => return Ok(true),
             _ => {}

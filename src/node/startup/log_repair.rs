@@ -151,7 +151,7 @@ async fn lending<T>(
     tokio::select! {
         biased;
         done = work => done,
-        never = listener.lend_entries_to(Callers::of_node(config), &identity, tls, lend) => match never {},
+        never = listener.lend_entries(Callers::of_node(config), &identity, tls, lend) => match never {},
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::member::{Member, wait_durable};
 use crate::raft::membership::Members;
-use crate::raft::messages::{Inquiry, Question};
+use crate::raft::messages::Question;
 use crate::raft::promises::{Promise, Promises};
 use crate::raft::trust::{Certainty, Floor, Progress};
 use quire_base::NodeId;
@@ -204,7 +204,7 @@ impl Verification {
         let network = self.member.network();
         let asked = addresses
             .iter()
-            .map(|at| network.inquire_at(0, at, Inquiry::Progress, Bytes::new(), ANSWER_MAX));
+            .map(|at| network.call_address(0, at, Question::Progress, Bytes::new(), ANSWER_MAX));
         let (mut answers, mut troubles) = (Vec::new(), BTreeMap::new());
         for (address, answer) in addresses.iter().zip(join_all(asked).await) {
             let answer = answer.map_err(|error| error.to_string());

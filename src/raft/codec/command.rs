@@ -27,7 +27,7 @@ const CHANGE_DROP: u8 = 3;
 pub(crate) const STAMP: DatabaseId = 0;
 
 /// Bytes that a command adds to each delta.
-pub const DELTA_OVERHEAD_BYTES: usize = 4;
+pub(crate) const DELTA_OVERHEAD_BYTES: usize = 4;
 
 #[derive(Debug)]
 pub enum Decoded<'a> {

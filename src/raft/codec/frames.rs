@@ -39,17 +39,17 @@ pub mod kind {
     /// Refuses the connection, with a reason.
     pub const REFUSED: u8 = 3;
     pub const APPEND: u8 = 16;
-    pub const APPENDED: u8 = 17;
+    pub(crate) const APPENDED: u8 = 17;
     /// Request on `Channel::Requests`. It has an id, which the answer repeats.
     pub const REQUEST: u8 = 32;
-    pub const ANSWER: u8 = 33;
+    pub(crate) const ANSWER: u8 = 33;
     /// Offer of a snapshot.
-    pub const OFFER: u8 = 48;
+    pub(crate) const OFFER: u8 = 48;
     /// Hashes of some pages of the snapshot.
-    pub const HASHES: u8 = 49;
+    pub(crate) const HASHES: u8 = 49;
     /// Answer to `HASHES`: the ranges of those pages that the receiver lacks.
-    pub const MISSING: u8 = 50;
-    pub const PAGES: u8 = 51;
+    pub(crate) const MISSING: u8 = 50;
+    pub(crate) const PAGES: u8 = 51;
     /// The receiver has stored a chunk of pages.
     pub const TAKEN: u8 = 52;
     /// All missing pages are sent.
@@ -61,7 +61,7 @@ pub mod kind {
     /// One database of the offered snapshot.
     pub const DATABASE: u8 = 56;
     /// The receiver is still working.
-    pub const ALIVE: u8 = 57;
+    pub(crate) const ALIVE: u8 = 57;
 }
 
 /// Purpose of a connection.
@@ -298,8 +298,7 @@ impl Hello {
     }
 
     /// Reads the body of a hello frame. Ignores extra bytes at the end: a later protocol version
-    /// may add fields, and its sender should get a refusal that names the version. Earlier builds
-    /// send no `standing` and no `promise`, so these fields are optional.
+    /// may add fields, and its sender should get a refusal that names the version.
     pub fn decode(body: Bytes) -> Result<Hello, Malformed> {
         let mut reader = Reader::shared(body);
         Ok(Hello {
@@ -308,11 +307,8 @@ impl Hello {
             from: reader.u64()?,
             to: reader.u64()?,
             channel: reader.u8()?,
-            standing: match reader.is_empty() {
-                true => Standing::Unknown,
-                false => Standing::of(reader.u8()?),
-            },
-            promise: Promise::take(&mut reader.rest()),
+            standing: Standing::of(reader.u8()?),
+            promise: Promise::read(&mut reader)?,
         })
     }
 
@@ -338,6 +334,8 @@ pub enum Admission {
         promise: Promise,
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
+        /// For a leader: what the log holds ([`crate::raft::divergence`]). Otherwise empty.
+        claim: Bytes,
     },
     Refused(Rejection),
 }
@@ -367,23 +365,10 @@ impl From<String> for Rejection {
     }
 }
 
-/// Bytes of an admission before the claim.
-const ADMITTED_BYTES: usize = 20 + Promise::BYTES;
-
 impl Admission {
     pub fn encode(&self) -> Frame {
-        self.encode_with_claim(&[])
-    }
-
-    /// Returns the claim ([`crate::raft::divergence`]) in the body of an admission. Empty if there is
-    /// none.
-    pub(crate) fn claim_in(body: &Bytes) -> Bytes {
-        body.slice(ADMITTED_BYTES.min(body.len())..)
-    }
-
-    pub(crate) fn encode_with_claim(&self, claim: &[u8]) -> Frame {
         match self {
-            Admission::Admitted { cluster, node, promise, lease_ms } => {
+            Admission::Admitted { cluster, node, promise, lease_ms, claim } => {
                 let mut frame = FrameBuilder::new(kind::ADMITTED, 32);
                 frame.fields().put_u64_le(*cluster);
                 frame.fields().put_u64_le(*node);
@@ -404,24 +389,18 @@ impl Admission {
     pub fn decode(frame_kind: u8, body: Bytes) -> Result<Admission, Malformed> {
         let mut reader = Reader::shared(body);
         match frame_kind {
-            kind::ADMITTED => {
-                let cluster = reader.u64()?;
-                let node = reader.u64()?;
-                // Earlier builds send neither promise nor lease.
-                let mut rest = reader.rest();
-                let promise = Promise::take(&mut rest);
-                let lease_ms = rest.try_get_u32_le().unwrap_or_default();
-                Ok(Admission::Admitted { cluster, node, promise, lease_ms })
-            }
+            kind::ADMITTED => Ok(Admission::Admitted {
+                cluster: reader.u64()?,
+                node: reader.u64()?,
+                promise: Promise::read(&mut reader)?,
+                lease_ms: reader.u32()?,
+                claim: reader.rest(),
+            }),
             kind::REFUSED => {
                 let reason = reader.text()?;
-                let cause = match reader.u8() {
-                    Ok(1) => Cause::WrongCluster,
-                    Ok(2) => Cause::NotListedYet,
-                    // Earlier builds send no code, so the cause is taken from the text. That is
-                    // safe, because the texts of those builds no longer change.
-                    Err(_) if reason.starts_with("wrong cluster") => Cause::WrongCluster,
-                    Err(_) if reason.contains("not listed as a member") => Cause::NotListedYet,
+                let cause = match reader.u8()? {
+                    1 => Cause::WrongCluster,
+                    2 => Cause::NotListedYet,
                     _ => Cause::Other,
                 };
                 Ok(Admission::Refused(Rejection { cause, reason }))
@@ -461,17 +440,17 @@ mod tests {
             };
             let (frame_kind, body) = parse(&hello.encode().to_bytes()).unwrap();
             assert_eq!(frame_kind, kind::HELLO);
-            assert_eq!(Hello::decode(body.clone()).unwrap(), hello);
+            assert_eq!(Hello::decode(body).unwrap(), hello);
             assert_eq!(hello.channel(), Some(Channel::Append));
-            // Earlier builds sent no promise, and builds before them no standing.
-            let bytes = body.len() - Promise::BYTES;
-            let before = Hello { promise: Promise::default(), ..hello };
-            assert_eq!(Hello::decode(body.slice(..bytes)).unwrap(), before);
-            let before = Hello { standing: Standing::Unknown, ..before };
-            assert_eq!(Hello::decode(body.slice(..bytes - 1)).unwrap(), before);
         }
         for answer in [
-            Admission::Admitted { cluster: 9, node: 3, promise, lease_ms: 450 },
+            Admission::Admitted {
+                cluster: 9,
+                node: 3,
+                promise,
+                lease_ms: 450,
+                claim: "log".into(),
+            },
             Admission::Refused(Rejection { cause: Cause::WrongCluster, reason: "no".to_owned() }),
             Admission::Refused("wrong cluster".to_owned().into()),
         ] {

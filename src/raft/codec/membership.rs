@@ -48,12 +48,14 @@ pub(crate) fn encode_listed(members: &[MemberInfo]) -> Option<Bytes> {
 }
 
 /// Writes a membership with the log id of its entry.
-pub fn put_stored_membership(out: &mut impl BufMut, stored: &StoredMembership) {
+pub(crate) fn put_stored_membership(out: &mut impl BufMut, stored: &StoredMembership) {
     put_log_id_option(out, stored.log_id().as_ref().map(log_id));
     put_membership(out, stored.membership());
 }
 
-pub fn read_stored_membership(reader: &mut Reader<Bytes>) -> Result<StoredMembership, Malformed> {
+pub(crate) fn read_stored_membership(
+    reader: &mut Reader<Bytes>,
+) -> Result<StoredMembership, Malformed> {
     let id = reader.log_id_option()?;
     let membership = read_membership(reader)?;
     Ok(StoredMembership::new(id.map(raft_log_id), membership))
@@ -98,7 +100,7 @@ impl Members {
     }
 
     /// True when the nodes in the set `of` include a majority of each set in `voters`.
-    pub fn is_quorum(&self, of: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn is_quorum(&self, of: &BTreeSet<NodeId>) -> bool {
         let majority =
             |voters: &BTreeSet<NodeId>| 2 * voters.intersection(of).count() > voters.len();
         !self.voters.is_empty() && self.voters.iter().all(majority)

@@ -55,12 +55,12 @@ fn put_entry_fields(out: &mut impl BufMut, entry: &Entry) {
 }
 
 /// Writes an entry in the format of an append.
-pub fn put_entry(out: &mut impl BufMut, entry: &Entry) {
+pub(crate) fn put_entry(out: &mut impl BufMut, entry: &Entry) {
     put_entry_fields(out, entry);
     out.put_slice(&entry.payload);
 }
 
-pub fn read_entry(reader: &mut Reader<Bytes>) -> Result<Entry, Malformed> {
+pub(crate) fn read_entry(reader: &mut Reader<Bytes>) -> Result<Entry, Malformed> {
     let id = reader.log_id()?;
     let kind = match reader.u8()? {
         0 => EntryKind::Blank,
@@ -186,27 +186,6 @@ pub enum Question {
     /// Asks a member to make a scheduled backup, or to test a destination for backups. The body is
     /// JSON, and the answer is empty.
     Backup = 32,
-}
-
-impl Question {
-    const ALL: [Question; 15] = {
-        use Question::*;
-        [
-            Join, ReadIndex, Describe, Change, Term, Entries, Upgraded, View, Hashes, Pages, Page,
-            Ping, Found, Ended, Backup,
-        ]
-    };
-
-    /// Question with that number; `None` if this build does not know it.
-    pub fn numbered(number: u8) -> Option<Question> {
-        Question::ALL.into_iter().find(|question| *question as u8 == number)
-    }
-}
-
-/// Further requests between nodes, numbered like [`Question`]. Earlier builds refuse them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub(crate) enum Inquiry {
     /// Asks a member for its term, its last entries and its membership.
     Progress = 48,
     /// Asks a member why it does not vote. The answer is a text, which is empty if it does vote.
@@ -230,12 +209,16 @@ pub(crate) enum Inquiry {
     Promotion = 64,
 }
 
-impl Inquiry {
-    pub(crate) fn numbered(number: u8) -> Option<Inquiry> {
-        use Inquiry::*;
-        let all =
-            [Progress, Abstention, Stop, Build, Waiver, Checkpoint, Archive, Disk, Dial, Promotion];
-        all.into_iter().find(|inquiry| *inquiry as u8 == number)
+impl Question {
+    /// Question with that number; `None` if this build does not know it.
+    pub fn numbered(number: u8) -> Option<Question> {
+        use Question::*;
+        let all = [
+            Join, ReadIndex, Describe, Change, Term, Entries, Upgraded, View, Hashes, Pages, Page,
+            Ping, Found, Ended, Backup, Progress, Abstention, Stop, Build, Waiver, Checkpoint,
+            Archive, Disk, Dial, Promotion,
+        ];
+        all.into_iter().find(|question| *question as u8 == number)
     }
 }
 
@@ -369,9 +352,9 @@ pub fn decode_answer(body: Bytes) -> Result<(u64, Result<Bytes, PeerRefusal>), M
         0 => Ok((id, Ok(reader.rest()))),
         1 => {
             let reason = reader.text()?;
-            // Earlier builds send no fate.
-            let fate = reader.rest().first().and_then(|number| FATES.get(usize::from(*number)));
-            Ok((id, Err(PeerRefusal { reason, fate: fate.copied().unwrap_or(Fate::Reject) })))
+            // A later release may have more fates.
+            let fate = FATES.get(usize::from(reader.u8()?)).copied().unwrap_or(Fate::Reject);
+            Ok((id, Err(PeerRefusal { reason, fate })))
         }
         _ => Err(Malformed::expected("a valid answer status")),
     }

@@ -123,7 +123,7 @@ impl Identity {
         Arc::new(identity)
     }
 
-    pub fn set_lease(&self, lease: Duration) {
+    pub(crate) fn set_lease(&self, lease: Duration) {
         self.lease_ms.store(u32::try_from(lease.as_millis()).unwrap_or(0), Ordering::Relaxed);
     }
 
@@ -132,7 +132,7 @@ impl Identity {
     }
 
     /// Shortest lease of the other voters; `None` if one of them has not reported its lease.
-    pub fn shortest_lease(&self) -> Option<Duration> {
+    pub(crate) fn shortest_lease(&self) -> Option<Duration> {
         let members = self.members.lock();
         let voters = members.standings.iter().filter(|(_, standing)| **standing == Standing::Votes);
         let others = voters.filter(|(id, _)| **id != self.node);
@@ -323,7 +323,7 @@ impl FrameWriter {
         self.unflushed = true;
     }
 
-    pub fn queued_bytes(&self) -> usize {
+    pub(crate) fn queued_bytes(&self) -> usize {
         self.queue.remaining()
     }
 
@@ -390,7 +390,7 @@ impl PeerConnection {
 
     /// Accepts bodies of up to `body_bytes_max` from now on. Called after the hello has identified
     /// the peer.
-    pub fn admit_up_to(&mut self, body_bytes_max: usize) {
+    pub(crate) fn admit_up_to(&mut self, body_bytes_max: usize) {
         self.reader.body_bytes_max = body_bytes_max;
     }
 
@@ -466,13 +466,13 @@ pub fn connect(
         if !is_admitted && let Some(names) = identity.names.get() {
             names.note_not_admitted(&address);
         }
-        let Greeted { connection, answer, claim } = match greeted {
+        let Greeted { connection, answer } = match greeted {
             Ok(greeted) => greeted,
             Err(error) => return Err(ConnectError::Unreachable { address, error }),
         };
 
         match answer {
-            Admission::Admitted { cluster, node, promise, lease_ms } => {
+            Admission::Admitted { cluster, node, promise, lease_ms, claim } => {
                 let local = identity.cluster();
                 if to != 0 && node != to {
                     let reason = format!("expected node {to}, but node {node} answered");
@@ -511,7 +511,6 @@ pub fn connect(
 struct Greeted {
     connection: PeerConnection,
     answer: Admission,
-    claim: Bytes,
 }
 
 async fn greet(
@@ -536,10 +535,9 @@ async fn greet(
     connection.send(hello.encode()).await?;
 
     let (frame_kind, body) = connection.expect().await?;
-    let claim = Admission::claim_in(&body);
     let answer = Admission::decode(frame_kind, body)?;
     connection.admit();
-    Ok(Greeted { connection, answer, claim })
+    Ok(Greeted { connection, answer })
 }
 
 /// Returns the error of a connection that took too long. Without an address, the peer is not to blame.
@@ -572,7 +570,6 @@ impl Dial for MemberDial {
     }
 }
 
-/// Earlier builds recognise this refusal by its text, so the text must not change.
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
 /// Returns a temporary refusal. This node sends the refusal in three cases:
@@ -580,14 +577,14 @@ const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 /// - This node has no cluster yet, and has not found the peer's cluster through its list.
 /// - This node has no cluster yet, and the connecting peer does not list it as a member.
 /// - This node is creating a cluster and has not begun its log.
-pub fn not_listed_yet() -> Rejection {
+pub(crate) fn not_listed_yet() -> Rejection {
     let reason = "this node belongs to no cluster yet, or is not listed as a member yet";
     Rejection { cause: Cause::NotListedYet, reason: reason.to_owned() }
 }
 
 /// Returns the refusal text of a voter that restarted with an empty data directory. Every voter
 /// once had a log, so this node has lost acknowledgements and votes.
-pub fn lost_its_data(node: NodeId) -> String {
+pub(crate) fn lost_its_data(node: NodeId) -> String {
     format!(
         "node {node} has voted in this cluster, but its data directory is empty: it can join again \
          when the leader has removed its vote"
@@ -659,7 +656,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     Ok(channel)
 }
 
-pub async fn read_hello(connection: &mut PeerConnection) -> io::Result<Hello> {
+pub(crate) async fn read_hello(connection: &mut PeerConnection) -> io::Result<Hello> {
     match connection.expect().await? {
         (kind::HELLO, body) => Ok(Hello::decode(body)?),
         _ => Err(io::Error::new(io::ErrorKind::InvalidData, "the first frame is not a hello")),
@@ -722,7 +719,7 @@ mod tests {
         granted(2, 450);
         assert_eq!(identity.shortest_lease(), None, "the lease of node 3 is unknown");
         granted(3, 0);
-        assert_eq!(identity.shortest_lease(), None, "an earlier build reports no lease");
+        assert_eq!(identity.shortest_lease(), None, "a node that repairs its log may report none");
         granted(3, 300);
         assert_eq!(identity.shortest_lease(), Some(Duration::from_millis(300)));
         identity.learn(&[member(1, Role::Voter), member(2, Role::Voter), member(3, Role::Spare)]);

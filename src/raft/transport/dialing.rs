@@ -143,7 +143,13 @@ mod tests {
         read_hello(&mut connection).await?;
         sleep(delay).await;
         let promise = Promise::default();
-        let admitted = Admission::Admitted { cluster: 7, node: 2, promise, lease_ms: 0 };
+        let admitted = Admission::Admitted {
+            cluster: 7,
+            node: 2,
+            promise,
+            lease_ms: 0,
+            claim: Default::default(),
+        };
         connection.send(admitted.encode()).await
     }
 

@@ -35,7 +35,7 @@ use super::pause::Pauses;
 use crate::raft::campaigns::Campaigns;
 use crate::raft::codec::frames::Channel;
 use crate::raft::codec::messages::{
-    Inquiry, PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
+    PeerRequest, Question, decode_transfer_answer, decode_vote_answer,
 };
 use crate::raft::lease::LeaseGuard;
 use crate::raft::promises::Promises;
@@ -170,42 +170,6 @@ impl Network {
     ) -> Result<Bytes, CallError> {
         let calls = self.shared.new_calls(target, address.to_owned().into());
         calls.ask(PeerRequest::of(question, body), limit).await
-    }
-
-    /// Like [`Network::call`], for an [`Inquiry`] without a body.
-    pub(crate) async fn inquire(
-        &self,
-        target: NodeId,
-        address: &str,
-        inquiry: Inquiry,
-        limit: Duration,
-    ) -> Result<Bytes, CallError> {
-        self.inquire_with(target, address, inquiry, Bytes::new(), limit).await
-    }
-
-    pub(crate) async fn inquire_with(
-        &self,
-        target: NodeId,
-        address: &str,
-        inquiry: Inquiry,
-        body: Bytes,
-        limit: Duration,
-    ) -> Result<Bytes, CallError> {
-        let request = PeerRequest::Call { kind: inquiry as u8, body };
-        self.shared.known(target, address).calls.ask(request, limit).await
-    }
-
-    /// Like [`Network::call_address`], for an [`Inquiry`].
-    pub(crate) async fn inquire_at(
-        &self,
-        target: NodeId,
-        address: &str,
-        inquiry: Inquiry,
-        body: Bytes,
-        limit: Duration,
-    ) -> Result<Bytes, CallError> {
-        let calls = self.shared.new_calls(target, address.to_owned().into());
-        calls.ask(PeerRequest::Call { kind: inquiry as u8, body }, limit).await
     }
 
     /// Sends a request to any node at `address`. The answer may take long: see

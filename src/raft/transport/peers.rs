@@ -256,10 +256,11 @@ async fn admit_peer(
             let node = identity.node();
             let promise = identity.promises().of(hello.from);
             let lease_ms = identity.lease_ms();
-            let admitted = Admission::Admitted { cluster, node, promise, lease_ms };
             let is_leader = matches!(channel, Channel::Append | Channel::Snapshot);
             let claim = identity.history().filter(|_| is_leader).map(|history| history.claim());
-            connection.send(admitted.encode_with_claim(&claim.unwrap_or_default())).await?;
+            let claim = claim.unwrap_or_default().into();
+            let admitted = Admission::Admitted { cluster, node, promise, lease_ms, claim };
+            connection.send(admitted.encode()).await?;
             match channel {
                 Channel::Requests => connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX),
                 _ => connection.admit(),
@@ -508,7 +509,13 @@ pub(crate) async fn lend_entries(
     }
     let (cluster, node) = (identity.cluster(), identity.node());
     let promise = Promise::default();
-    let admitted = Admission::Admitted { cluster, node, promise, lease_ms: identity.lease_ms() };
+    let admitted = Admission::Admitted {
+        cluster,
+        node,
+        promise,
+        lease_ms: identity.lease_ms(),
+        claim: Bytes::new(),
+    };
     connection.send(admitted.encode()).await?;
     connection.admit_up_to(limits::PEER_REQUEST_BYTES_MAX);
     while let Some((kind::REQUEST, body)) = connection.reader.next().await? {

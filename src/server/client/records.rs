@@ -25,6 +25,7 @@ use crate::member::write::SlotUse;
 use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::{Clock, limits, millis};
+use quire_cli::api::answers::SlowStatement;
 use quire_client::wire::response::NEVER_MS;
 use quire_client::wire::sessions::{
     ENDED_CONNECTION, ENDED_STATEMENT, ENDED_TRANSACTION, SESSION_MEMBER, SESSION_NO_TIME_LIMIT,
@@ -33,7 +34,7 @@ use quire_client::wire::sessions::{
 use quire_client::wire::{SessionInfo, Sessions, Text};
 
 use super::statistics::Statistics;
-use super::timing::{SlowStatement, Timing};
+use super::timing::Timing;
 
 pub struct SessionRecords {
     open: Mutex<Registry>,
@@ -219,7 +220,7 @@ impl SessionRecord {
         &self.account
     }
 
-    pub fn note_database(&self, name: &str) {
+    pub(crate) fn note_database(&self, name: &str) {
         name.clone_into(&mut self.state.lock().database);
     }
 
@@ -250,21 +251,21 @@ impl SessionRecord {
     }
 
     /// Notes how long a request of the dqlite protocol took until its first answer.
-    pub fn note_request(&self, took: Duration) {
+    pub(crate) fn note_request(&self, took: Duration) {
         self.all.timing.note_request(took);
     }
 
-    pub fn note_exempt(&self) {
+    pub(crate) fn note_exempt(&self) {
         self.state.lock().is_exempt = true;
     }
 
-    pub fn is_asked_to_end(&self) -> bool {
+    pub(crate) fn is_asked_to_end(&self) -> bool {
         self.is_asked.load(Ordering::Acquire)
     }
 
     /// Waits until an operator wants the session to end. Only the connection's task may wait here,
     /// because `asked` stores only one waker.
-    pub async fn asked_to_end(&self) {
+    pub(crate) async fn asked_to_end(&self) {
         std::future::poll_fn(|context| {
             self.asked.register(context.waker());
             if self.is_asked_to_end() { Poll::Ready(()) } else { Poll::Pending }
@@ -299,7 +300,7 @@ impl SessionRecord {
     }
 
     /// Answers the waiting operators.
-    pub fn tell_ended(&self, ended: Ended) {
+    pub(crate) fn tell_ended(&self, ended: Ended) {
         let mut state = self.state.lock();
         self.is_asked.store(false, Ordering::Release);
         for operator in state.asking.drain(..) {

@@ -241,7 +241,7 @@ impl ClientSession {
         // the client would not wait for the retry.
         if term.is_some()
             && matches!(ran, Err(Failure::NotLeader))
-            && self.now().saturating_sub(began) < member.options().commit_timeout
+            && self.now().saturating_sub(began) < limits::COMMIT_TIMEOUT
         {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;
             if member.leading_term().ok() == term {
@@ -298,9 +298,8 @@ impl ClientSession {
         let script = text_of_batch(&statements);
         let answer = self.session.batch(statements, cancel, sink).await;
         self.count_call(&script, began, answer.as_ref().map(|_| 0));
-        let number = |failure: &Failure| Some(phrases::split_batch(&failure.to_string())?.0);
-        let failed = answer.as_ref().err().and_then(number).unwrap_or(1);
-        self.after_statement(sql_at(failed.saturating_sub(1)).unwrap_or_default(), answer)
+        let failed = answer.as_ref().err().and_then(Failure::batch_index).unwrap_or(0);
+        self.after_statement(sql_at(failed).unwrap_or_default(), answer)
     }
 
     /// Describes the first statement of `sql`, and returns its length.

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde::{Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::member::session::{Usage, shape_of};
 use crate::sqlite::BatchStatement;
 use quire_base::sql::redact::redact;
 use quire_base::{Clock, DatabaseId};
+use quire_cli::api::answers::Totals;
 
 /// Limit of the statements of all databases together.
 const STATEMENTS_MAX: usize = 2000;
@@ -49,39 +49,17 @@ pub(super) struct Call {
     has_scanned: bool,
 }
 
-#[derive(Clone, Default, Serialize)]
-pub(crate) struct Totals {
-    statement: String,
-    /// Unix time of the first call that is counted here, in seconds.
-    since: u64,
-    calls: u64,
-    errors: u64,
-    #[serde(rename = "seconds", serialize_with = "as_seconds")]
-    time: Duration,
-    rows_returned: u64,
-    rows_changed: u64,
-    full_scans: u64,
-    slot_waits: u64,
-    #[serde(rename = "slot_wait_seconds", serialize_with = "as_seconds")]
-    slot_wait: Duration,
-    conflicts: u64,
-}
-
-fn as_seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_f64(time.as_secs_f64())
-}
-
-impl Totals {
-    fn add(&mut self, sample: &Sample) {
-        self.errors += u64::from(sample.has_failed);
-        self.time += sample.time;
-        self.rows_returned += sample.rows_returned;
-        self.rows_changed += sample.usage.rows_changed;
-        self.full_scans += u64::from(sample.usage.has_scanned);
-        self.conflicts += u64::from(sample.usage.has_conflicted);
-        if let Some(wait) = sample.usage.slot_wait {
-            self.slot_waits += 1;
-            self.slot_wait += wait;
+impl Sample {
+    fn add_to(&self, totals: &mut Totals) {
+        totals.errors += u64::from(self.has_failed);
+        totals.time += self.time;
+        totals.rows_returned += self.rows_returned;
+        totals.rows_changed += self.usage.rows_changed;
+        totals.full_scans += u64::from(self.usage.has_scanned);
+        totals.conflicts += u64::from(self.usage.has_conflicted);
+        if let Some(wait) = self.usage.slot_wait {
+            totals.slot_waits += 1;
+            totals.slot_wait += wait;
         }
     }
 }
@@ -99,7 +77,7 @@ impl Table {
     fn count(&mut self, key: Key, sample: &Sample) -> Option<Call> {
         let totals = self.totals.get_mut(&key)?;
         totals.calls += 1;
-        totals.add(sample);
+        sample.add_to(totals);
         Some(Call { key, has_scanned: sample.usage.has_scanned })
     }
 
@@ -168,7 +146,7 @@ impl Statistics {
         sample.usage.has_scanned &= !call.has_scanned;
         call.has_scanned |= sample.usage.has_scanned;
         if let Some(totals) = self.table.lock().totals.get_mut(&call.key) {
-            totals.add(&sample);
+            sample.add_to(totals);
         }
     }
 

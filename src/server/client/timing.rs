@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use serde::Serialize;
 
 use crate::member::Member;
 use crate::metrics::{Counter, Histogram, series};
 use quire_base::Clock;
 use quire_base::sql::redact::redact;
 use quire_base::sql::{self, Verb};
+use quire_cli::api::answers::SlowStatement;
 
 /// Number of slow statements that are kept.
 const SLOW_MAX: usize = 50;
@@ -30,15 +30,6 @@ pub(crate) struct Timing {
     /// The newest is first.
     slow: Mutex<VecDeque<SlowStatement>>,
     clock: Arc<dyn Clock>,
-}
-
-#[derive(Clone, Serialize)]
-pub(crate) struct SlowStatement {
-    /// Unix time of its end, in seconds.
-    at: u64,
-    database: String,
-    seconds: f64,
-    statement: String,
 }
 
 impl Timing {

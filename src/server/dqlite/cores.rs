@@ -8,7 +8,7 @@
 pub(crate) use linux::avoid_senders_core;
 
 #[cfg(not(target_os = "linux"))]
-pub fn avoid_senders_core(_stream: &dyn std::any::Any) {}
+pub(crate) fn avoid_senders_core(_stream: &dyn std::any::Any) {}
 
 #[cfg(target_os = "linux")]
 mod linux {

@@ -10,7 +10,7 @@ use crate::server::client::lone::unused::makes_temporary;
 use crate::sqlite::pragma::{self, Setting};
 use quire_base::sql::{self, Verb, counters};
 
-/// Bits of the first byte. Members of 0.14 send zeros, so their streams are never replaced.
+/// Bits of the first byte.
 const REPLACEABLE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const HAS_COUNTERS: u8 = 4;

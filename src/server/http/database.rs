@@ -19,7 +19,6 @@ use crate::member::events::values;
 use crate::member::session::Answer;
 use crate::server::client::{ClientError, Once, SessionOptions};
 use crate::sqlite::BatchStatement;
-use quire_base::phrases;
 use quire_base::{DatabaseName, ReadLevel};
 use quire_client::wire::code;
 
@@ -72,14 +71,12 @@ impl SessionDatabase {
 impl State {
     fn fail(&mut self, error: ClientError, has_key: bool) -> DbError {
         const UNMET: i32 = code::WRONG_ROW_COUNT as i32;
-        let code = match &error {
-            ClientError::Failed(Failure::Sql(error)) => error.code,
-            _ => ffi::SQLITE_ERROR,
+        let (code, index) = match &error {
+            ClientError::Failed(Failure::Sql(error)) => (error.code, error.batch_index()),
+            _ => (ffi::SQLITE_ERROR, None),
         };
         let is_reused = has_key && code == ffi::SQLITE_MISUSE;
         let problem = if is_reused { once::reused() } else { Problem::from(error) };
-        let index =
-            phrases::split_batch(&problem.message).and_then(|(number, _)| number.checked_sub(1));
         let error = match (code, index, problem.status.as_u16()) {
             (UNMET, Some(statement), _) => DbError::Unmet { statement },
             (ffi::SQLITE_CONSTRAINT_PRIMARYKEY | ffi::SQLITE_CONSTRAINT_UNIQUE, Some(at), _) => {

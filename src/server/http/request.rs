@@ -273,7 +273,7 @@ impl RequestParts {
 /// Returns a body as text. The error names the first line that is not UTF-8.
 pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
     str::from_utf8(body).map_err(|error| {
-        let mut line = quire_text::Line::default();
+        let mut line = quire_base::text::Line::default();
         line.pass(body.get(..error.valid_up_to()).unwrap_or_default());
         let why = format!("the body: line {} is not UTF-8: save the text as UTF-8", line.number());
         Problem::bad("BAD_REQUEST", why)
@@ -582,7 +582,7 @@ impl RequestParts {
 
     /// Decodes a body that begins with a byte order mark.
     pub(crate) async fn unmark<'a>(&self, body: &'a Bytes) -> Result<Cow<'a, Bytes>, Problem> {
-        if quire_text::Encoding::for_bom(body).is_none() {
+        if quire_base::text::Encoding::for_bom(body).is_none() {
             return Ok(Cow::Borrowed(body));
         }
         Box::pin(self.decode(body.clone())).await.map(Cow::Owned)
@@ -590,7 +590,7 @@ impl RequestParts {
 
     async fn decode(&self, body: Bytes) -> Result<Bytes, Problem> {
         self.hold(5 * body.len())?;
-        let decode = move || quire_text::decode(&body).map(Bytes::from);
+        let decode = move || quire_base::text::decode(&body).map(Bytes::from);
         let decoded = self.member().env().executor.blocking(decode);
         let wrong = |why: std::io::Error| Problem::bad("BAD_REQUEST", format!("the body: {why}"));
         decoded.await.ok_or_else(Problem::not_leader)?.map_err(wrong)

@@ -32,7 +32,7 @@ impl Closings {
     }
 
     /// Logs the number of repetitions of each reason.
-    pub fn log_repeated(&self) {
+    pub(crate) fn log_repeated(&self) {
         for (reason, count) in std::mem::take(&mut *self.repeated.lock()) {
             if count > 0 {
                 tracing::warn!(count, reason, "more connections were closed");

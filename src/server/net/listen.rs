@@ -146,7 +146,7 @@ impl Listener {
     }
 
     /// Moves the listener to the current runtime: see `WatchedStream::move_here`.
-    pub fn move_here(self) -> io::Result<Listener> {
+    pub(crate) fn move_here(self) -> io::Result<Listener> {
         Ok(match self {
             Listener::Tcp(tcp) => Listener::Tcp(TcpListener::from_std(tcp.into_std()?)?),
             Listener::Unix(unix) => Listener::Unix(UnixListener::from_std(unix.into_std()?)?),
@@ -156,16 +156,7 @@ impl Listener {
 
     /// Serves log entries to other nodes while this node repairs its log at startup. The other
     /// nodes may need the entries to repair their own logs. Never returns.
-    pub async fn lend_entries(
-        &mut self,
-        identity: &Identity,
-        tls: Option<&Tls>,
-        read: impl Fn(Bytes) -> BoxFuture<'static, Result<Bytes, PeerRefusal>>,
-    ) -> Infallible {
-        self.lend_entries_to(Callers::Any, identity, tls, read).await
-    }
-
-    pub(crate) async fn lend_entries_to(
+    pub(crate) async fn lend_entries(
         &mut self,
         callers: Callers,
         identity: &Identity,

@@ -76,7 +76,7 @@ pub struct ConnectionPermit {
 
 /// Reason why a client cannot open a database, with advice.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum LimitReached {
+pub(crate) enum LimitReached {
     #[error(
         "this node has {max} connections of clients (limits.connections): close unused ones, or \
          raise the setting"
@@ -137,7 +137,7 @@ impl Sockets {
     }
 
     /// Closes the longest idle socket that is not kept. Returns false if there is none.
-    pub fn close_silent(&self) -> bool {
+    pub(crate) fn close_silent(&self) -> bool {
         self.taken.lock().close_silent(u64::MAX, false)
     }
 
@@ -228,7 +228,7 @@ impl ConnectionPermit {
     }
 
     /// Counts an HTTP request or an open database as a client, until the result is dropped.
-    pub fn for_request(&self) -> Result<ConnectionPermit, LimitReached> {
+    pub(crate) fn for_request(&self) -> Result<ConnectionPermit, LimitReached> {
         let (sockets, state) = (self.sockets.clone(), self.state.clone());
         state.requests.fetch_add(1, Ordering::Relaxed);
         let mut permit = ConnectionPermit { sockets, id: None, state, is_client: false, ..*self };
@@ -236,7 +236,7 @@ impl ConnectionPermit {
     }
 
     /// Counts this socket as a client for `limits.connections`, unless it is already counted.
-    pub fn take_client(&mut self) -> Result<(), LimitReached> {
+    pub(crate) fn take_client(&mut self) -> Result<(), LimitReached> {
         if self.is_client {
             return Ok(());
         }
@@ -260,7 +260,7 @@ impl ConnectionPermit {
         Ok(())
     }
 
-    pub fn give_client_back(&mut self) {
+    pub(crate) fn give_client_back(&mut self) {
         if !std::mem::take(&mut self.is_client) {
             return;
         }

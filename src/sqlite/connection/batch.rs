@@ -3,14 +3,12 @@
 //! *Invariant*: after an error, all changes of the batch are undone. The error message gives the
 //! number of the statement that failed, unless the batch was interrupted.
 
-use quire_base::phrases;
 use quire_client::wire::code;
 use rusqlite::ffi;
 
-use super::once::fingerprint;
 use super::{
-    Cancel, Column, Columns, Connection, Delivery, Ran, Request, RowSink, SqlError, Statement,
-    Surplus, Value, ValueRef, Verb, note_blocking,
+    Column, Columns, Connection, Ran, Request, RowSink, SqlError, Statement, Surplus, Value,
+    ValueRef, Verb, note_blocking,
 };
 
 /// Columns of the answer, which has a row for each statement. The last one exists only in a batch
@@ -28,7 +26,7 @@ pub struct BatchStatement {
     pub params: Vec<Value>,
     /// Number of rows that the statement must change, or that a query must return. `None`: any.
     pub changes: Option<u64>,
-    /// True if the statement may return rows. Clients of earlier versions expect an error.
+    /// True if the statement may return rows. Otherwise a row is an error.
     pub may_return: bool,
 }
 
@@ -57,37 +55,7 @@ impl RowSink for BatchSink {
 }
 
 impl Connection {
-    /// Runs the statements of a batch. For each statement, `sink` gets a row with
-    /// `last_insert_rowid()` and the number of changed rows. With a `request` id, the batch is
-    /// executed at most once, as in [`Connection::run_once`].
-    pub fn run_batch(
-        &self,
-        request: Option<&Request>,
-        batch: &[BatchStatement],
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        let ran = self.stop.watch(cancel, || self.batch(request, batch, sink));
-        self.within_time(ran)
-    }
-
-    /// Runs a short batch as a transaction of its own. No other transaction may be open on this
-    /// connection. Returns `None`, and has changed nothing, when the batch takes too many steps of
-    /// SQLite's virtual machine, or `sink` refuses [`Delivery::Quick`].
-    pub fn try_short_batch(
-        &self,
-        request: Option<&Request>,
-        batch: &[BatchStatement],
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Option<Result<Ran, SqlError>> {
-        if !sink.begin(Delivery::Quick) {
-            return None;
-        }
-        self.within_budget(cancel, || self.batch(request, batch, sink))
-    }
-
-    fn batch(
+    pub(super) fn batch(
         &self,
         request: Option<&Request>,
         batch: &[BatchStatement],
@@ -95,30 +63,11 @@ impl Connection {
     ) -> Result<Ran, SqlError> {
         note_blocking();
         let mut running = None;
-        let ran = match request {
-            Some(request) => {
-                let all = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
-                self.find_or_run(request, fingerprint(all), sink, |sink| {
-                    let ran = self.run_each(batch, &mut running, sink);
-                    // A batch with a request id is always a whole transaction. So the rollback
-                    // undoes only the batch, and no earlier statement of the client.
-                    ran.inspect_err(|_| self.roll_back())
-                })
-            }
-            None => self.in_savepoint(|| {
-                let ran = self.run_each(batch, &mut running, sink);
-                let failed = ran.is_err();
-                (ran, failed)
-            }),
-        };
-        ran.map_err(|error| {
-            let mut error = self.explain(error);
-            if let Some(number) = running
-                && error.primary() != ffi::SQLITE_INTERRUPT
-            {
-                error.message = phrases::in_batch(number, &error.message);
-            }
-            error
+        let texts = batch.iter().map(|statement| (&*statement.sql, &*statement.params));
+        let run = |sink: &mut dyn RowSink| self.run_each(batch, &mut running, sink);
+        self.atomically(request, texts, sink, run).map_err(|error| match running {
+            Some(number) if error.primary() != ffi::SQLITE_INTERRUPT => error.in_batch(number),
+            _ => error,
         })
     }
 
@@ -127,7 +76,7 @@ impl Connection {
     fn run_each(
         &self,
         batch: &[BatchStatement],
-        running: &mut Option<usize>,
+        running: &mut Option<u32>,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let columns = if batch.iter().any(|statement| statement.may_return) { 3 } else { 2 };

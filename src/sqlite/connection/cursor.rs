@@ -47,7 +47,7 @@ impl Cursor {
 
 impl Connection {
     /// Begins a query that [`Connection::read_on`] reads. The statement must only read.
-    pub fn open_query(
+    pub(crate) fn open_query(
         &self,
         sql: &str,
         params: Vec<Value>,
@@ -77,7 +77,7 @@ impl Connection {
     }
 
     /// Reads the open query until the sink is full. Returns `None` when more rows follow.
-    pub fn read_on(
+    pub(crate) fn read_on(
         &self,
         cancel: &Cancel,
         sink: &mut dyn RowSink,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
+use quire_base::phrases;
 use quire_client::wire::code::INTERRUPTED;
 use quire_store::pages::PagesError;
 
@@ -17,18 +18,53 @@ pub struct SqlError {
     pub message: String,
     /// Error of the database file that caused this one, if there is one.
     pub cause: Option<Box<PagesError>>,
+    pub detail: Detail,
+}
+
+/// What the node needs to know about an error, besides its code.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    None,
+    /// The statement needs more than a short budget. No client sees this error.
+    OverBudget,
+    /// A batch has failed at this statement. The first one has the number 1.
+    InBatch {
+        number: u32,
+    },
 }
 
 impl SqlError {
     pub fn new(code: i32, message: &str) -> SqlError {
-        SqlError { code, message: message.to_owned(), cause: None }
+        SqlError { code, message: message.to_owned(), cause: None, detail: Detail::None }
+    }
+
+    pub(super) fn over_budget() -> SqlError {
+        SqlError { detail: Detail::OverBudget, ..SqlError::new(ffi::SQLITE_INTERRUPT, "") }
+    }
+
+    pub fn is_over_budget(&self) -> bool {
+        self.detail == Detail::OverBudget
+    }
+
+    /// Makes this the error of the statement `number` of a batch.
+    pub(crate) fn in_batch(self, number: u32) -> SqlError {
+        let message = phrases::in_batch(number, &self.message);
+        SqlError { message, detail: Detail::InBatch { number }, ..self }
+    }
+
+    /// Returns the index of the statement at which a batch has failed.
+    pub(crate) fn batch_index(&self) -> Option<usize> {
+        match self.detail {
+            Detail::InBatch { number } => Some(number as usize - 1),
+            Detail::None | Detail::OverBudget => None,
+        }
     }
 
     pub fn primary(&self) -> i32 {
         self.code & 0xff
     }
 
-    pub fn is_no_table(&self) -> bool {
+    pub(crate) fn is_no_table(&self) -> bool {
         self.code == ffi::SQLITE_ERROR && self.message.starts_with("no such table:")
     }
 
@@ -49,15 +85,13 @@ impl From<rusqlite::Error> for SqlError {
     fn from(error: rusqlite::Error) -> SqlError {
         let fallback = error.to_string();
         match error {
-            rusqlite::Error::SqliteFailure(error, message) => SqlError {
-                code: error.extended_code.into(),
-                message: message.unwrap_or(fallback),
-                cause: None,
-            },
-            rusqlite::Error::SqlInputError { error, msg, .. } => {
-                SqlError { code: error.extended_code.into(), message: msg, cause: None }
+            rusqlite::Error::SqliteFailure(error, message) => {
+                SqlError::new(error.extended_code.into(), &message.unwrap_or(fallback))
             }
-            _ => SqlError { code: ffi::SQLITE_ERROR, message: fallback, cause: None },
+            rusqlite::Error::SqlInputError { error, msg, .. } => {
+                SqlError::new(error.extended_code.into(), &msg)
+            }
+            _ => SqlError::new(ffi::SQLITE_ERROR, &fallback),
         }
     }
 }
@@ -70,8 +104,9 @@ pub(super) fn with_cause(link: &Link, error: SqlError) -> SqlError {
 
 /// Returns the error that a connection gives after a rewind dropped a version that it has seen.
 pub(super) fn rewound() -> SqlError {
-    let error = PagesError::Rewound;
-    SqlError { code: ffi::SQLITE_IOERR, message: error.to_string(), cause: Some(Box::new(error)) }
+    let cause = PagesError::Rewound;
+    let error = SqlError::new(ffi::SQLITE_IOERR, &cause.to_string());
+    SqlError { cause: Some(Box::new(cause)), ..error }
 }
 
 /// Replaces the message of an interrupt error by one that names the time limit.

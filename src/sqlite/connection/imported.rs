@@ -61,7 +61,7 @@ struct Definition {
 impl Connection {
     /// Fails if the database misuses the node's reserved names. With `all`, also fails if
     /// `PRAGMA integrity_check` does, or if the schema needs something that the node does not have.
-    pub fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
+    pub(crate) fn check_imported(&self, all: bool, cancel: &Cancel) -> Result<(), SqlError> {
         let count =
             self.texts("SELECT count(*) FROM sqlite_schema", &[], cancel).map_err(broken)?;
         let count: u64 = count.concat().concat().parse().unwrap_or(0);

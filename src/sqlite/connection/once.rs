@@ -36,7 +36,7 @@ use quire_store::pages::Store;
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
 use super::rows::hash_value;
-use super::{Cancel, Columns, Connection, Delivery, Ran, RowSink, SqlError, Surplus, Value};
+use super::{Columns, Connection, Ran, RowSink, SqlError, Surplus, Value};
 pub use retention::Retention;
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -135,7 +135,7 @@ struct Stopwatch {
 
 impl RequestClock {
     /// Notes that the rows of a database may have been written at any time until `now`.
-    pub fn note_written(&self, database: DatabaseId, now: Duration) {
+    pub(crate) fn note_written(&self, database: DatabaseId, now: Duration) {
         self.0.lock().entry(database).or_default().seen = now;
     }
 
@@ -258,37 +258,7 @@ impl Connection {
     ///
     /// Afterwards, counters such as `changes()` include the node's writes to `_quire_requests`.
     /// [`Connection::seed`] sets them back to the session's values.
-    pub fn run_once(
-        &self,
-        request: &Request,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Result<Ran, SqlError> {
-        let ran = self.stop.watch(cancel, || self.once(request, sql, params, surplus, sink));
-        self.within_time(ran)
-    }
-
-    /// Runs a short request as [`Connection::run_once`] does. Returns `None`, and has changed
-    /// nothing, when the request takes too many steps or its rows exceed one message.
-    pub fn try_short_once(
-        &self,
-        request: &Request,
-        sql: &str,
-        params: &[Value],
-        surplus: Surplus,
-        cancel: &Cancel,
-        sink: &mut dyn RowSink,
-    ) -> Option<Result<Ran, SqlError>> {
-        if !sink.begin(Delivery::Quick) {
-            return None;
-        }
-        self.within_budget(cancel, || self.once(request, sql, params, surplus, sink))
-    }
-
-    fn once(
+    pub(super) fn once(
         &self,
         request: &Request,
         sql: &str,
@@ -592,7 +562,7 @@ fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Res
             })
         }
         Stored::Failure { fingerprint: of, code, message } if of == fingerprint => {
-            Err(SqlError { code, message, cause: None })
+            Err(SqlError::new(code, &message))
         }
         _ => Err(reused()),
     }

@@ -73,7 +73,6 @@ pub trait RowSink {
 
     /// False if a statement with a request id may succeed although its rows are too large to be
     /// stored. A repeat of that statement then fails.
-    #[doc(hidden)]
     fn needs_stored_rows(&self) -> bool {
         true
     }

@@ -1,12 +1,12 @@
 //! Statements that take effect as a whole or not at all. SQLite keeps the rows before an error if
 //! the conflict rule is FAIL: in the statement, in a constraint, or in a trigger.
 //!
-//! *Invariant*: after an error of [`Connection::run_whole`], the statement has changed nothing.
+//! *Invariant*: after an error of [`Connection::atomically`], its work has changed nothing.
 
 use quire_base::sql;
 
 use super::once::fingerprint;
-use super::{Cancel, Connection, Ran, Request, RowSink, SqlError, Surplus, Value, note_blocking};
+use super::{Connection, Ran, Request, RowSink, SqlError, Surplus, Value, note_blocking};
 
 fn has_fail(sql: &str) -> bool {
     sql::words(sql).any(|word| word.eq_ignore_ascii_case("FAIL"))
@@ -35,35 +35,39 @@ impl Connection {
         Some(found)
     }
 
-    /// Like [`Connection::run`], or [`Connection::run_once`] with a `request`. Any error undoes the
-    /// whole statement.
-    pub(crate) fn run_whole(
+    pub(super) fn whole(
         &self,
         request: Option<&Request>,
         sql: &str,
         params: &[Value],
-        cancel: &Cancel,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         note_blocking();
-        let step = |sink: &mut dyn RowSink| {
+        self.atomically(request, [(sql, params)], sink, |sink| {
             self.with_prepared(sql, |it| self.step(sql, it, params, Surplus::Refused, sink))
+        })
+    }
+
+    /// Runs `work`, which steps `statements`, and undoes all of it after any error.
+    pub(super) fn atomically<'a>(
+        &self,
+        request: Option<&Request>,
+        statements: impl IntoIterator<Item = (&'a str, &'a [Value])>,
+        sink: &mut dyn RowSink,
+        work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
+    ) -> Result<Ran, SqlError> {
+        let ran = match request {
+            // A request with an id is always a whole transaction. So the rollback undoes no earlier
+            // statement of the client.
+            Some(request) => self.find_or_run(request, fingerprint(statements), sink, |sink| {
+                work(sink).inspect_err(|_| self.roll_back())
+            }),
+            None => self.in_savepoint(|| {
+                let ran = work(sink);
+                let has_failed = ran.is_err();
+                (ran, has_failed)
+            }),
         };
-        let ran = self.stop.watch(cancel, || {
-            let ran = match request {
-                Some(request) => {
-                    self.find_or_run(request, fingerprint([(sql, params)]), sink, |sink| {
-                        step(sink).inspect_err(|_| self.roll_back())
-                    })
-                }
-                None => self.in_savepoint(|| {
-                    let ran = step(sink);
-                    let has_failed = ran.is_err();
-                    (ran, has_failed)
-                }),
-            };
-            ran.map_err(|error| self.explain(error))
-        });
-        self.within_time(ran)
+        ran.map_err(|error| self.explain(error))
     }
 }

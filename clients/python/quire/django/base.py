@@ -74,7 +74,7 @@ class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
         if token := self.settings_dict["PASSWORD"]:
             params["token"] = token
         url = f"quire://{','.join(addresses_of(self.settings_dict))}/{name}"
-        # Nodes before 0.17 send no declared types. Django's fields convert their values themselves.
+        # Django's fields convert their values themselves.
         return params | {"url": url, "detect_types": sqlite3.PARSE_COLNAMES, "foreign_keys": True}
 
     @async_unsafe  # type: ignore[untyped-decorator]

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use quire::internal::member::Member;
 use quire::internal::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, RowSink, SqlError, Surplus, TempSpace,
-    ValueRef, View,
+    Budget, Cancel, Columns, Connection, ConnectionOptions, Invocation, RowSink, SqlError, Surplus,
+    TempSpace, ValueRef, View,
 };
 use quire_base::{DatabaseName, NodeId};
 use quire_fake_disk::FakeDisk;
@@ -81,7 +81,12 @@ pub(crate) fn query_applied(member: &Member, sql: &str) -> Result<Vec<u64>, Stri
     };
     let mut found = Found(Vec::new());
     let connection = Connection::open(store, &options).map_err(|error| error.to_string())?;
-    match connection.run(sql, &[], Surplus::Refused, &Cancel::default(), &mut found) {
+    match connection.execute(
+        Invocation::new(sql, &[], Surplus::Refused),
+        Budget::Unlimited,
+        &Cancel::default(),
+        &mut found,
+    ) {
         Ok(_) => Ok(found.0),
         Err(error) => Err(error.to_string()),
     }

@@ -25,7 +25,11 @@ async fn answer(mut stream: TcpStream, is_0_17: bool) -> Result<()> {
     let mut peer = PeerConnection::new(Box::new(stream));
     let Hello { cluster, .. } = Hello::decode(peer.expect().await?.1)?;
     let promise = Promise::default();
-    peer.send(Admission::Admitted { cluster, node: 3, promise, lease_ms: 0 }.encode()).await?;
+    peer.send(
+        Admission::Admitted { cluster, node: 3, promise, lease_ms: 0, claim: Bytes::new() }
+            .encode(),
+    )
+    .await?;
     peer.admit();
     loop {
         let (frame, body) = peer.expect().await?;

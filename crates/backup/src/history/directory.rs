@@ -49,7 +49,6 @@ pub async fn mark(archive: &Place) -> Result<bool> {
 }
 
 /// Writes the mark, so that a rule that removes files by their age spares it.
-#[doc(hidden)]
 pub async fn renew_mark(archive: &Place) -> Result<()> {
     archive.join(ROOT).join(MARK).put("Quire keeps archives here.\n".into()).await
 }
@@ -90,7 +89,6 @@ fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
 
 impl Line {
     /// Lists its files again, because a leader may have merged some. It gets no further runs.
-    #[doc(hidden)]
     pub async fn list_again(&mut self) -> Result<()> {
         let mut listed = Directory::list_names(self.directory.clone()).await?;
         listed.retain_runs(|run| self.runs.contains(&run));
@@ -392,13 +390,11 @@ impl Directory {
     }
 
     /// True when [`Directory::expire`] may find work, if the kept time begins at `start_ms`.
-    #[doc(hidden)]
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
     }
 
     /// Returns the last time that two sides of a fork have, or 0.
-    #[doc(hidden)]
     pub fn forked_until_ms(&self) -> u64 {
         let sides = self.lines().into_iter().filter(Line::is_fork);
         let mut ends: Vec<u64> = sides.map(|line| line.latest_ms()).collect();
@@ -406,7 +402,6 @@ impl Directory {
         ends.into_iter().nth_back(1).unwrap_or(0)
     }
 
-    #[doc(hidden)]
     pub fn count_files(&self) -> usize {
         self.runs.values().map(Vec::len).sum()
     }

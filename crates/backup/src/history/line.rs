@@ -89,7 +89,6 @@ impl Line {
     }
 
     /// True when clients have written to the database. A restore or a first migration gives version 1.
-    #[doc(hidden)]
     pub fn was_written(&self) -> bool {
         let is_unwritten = self.known().is_some_and(|it| it.is_unwritten);
         self.last_version() > 1 && !is_unwritten && !self.database().starts_with('_')
@@ -100,7 +99,6 @@ impl Line {
     }
 
     /// Returns the size of its files.
-    #[doc(hidden)]
     pub fn bytes(&self) -> u64 {
         self.pieces.iter().map(|it| it.file.bytes).sum()
     }

@@ -46,12 +46,11 @@ pub use line::Line;
 pub use name::{Link, began_ms};
 pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
 pub use segment::{Batch, Commit, Position, Time};
-pub use summary::{Span, SpanEnd, Summary, show_time, spans, summarize};
+pub use summary::{Span, SpanEnd, show_time, spans};
 pub use writer::{Run, Writer};
 
-#[doc(hidden)]
 pub use choosing::choice::{Wanted, select};
-pub use choosing::plan::{Lack, Missing, Plan, Scope, plan, plan_some};
+pub use choosing::plan::{Lack, Missing, Plan, Scope, plan};
 pub use choosing::succession::{Claim, successors};
 pub use choosing::survey::Survey;
 pub use choosing::unclear::{Alternative, Unclear};

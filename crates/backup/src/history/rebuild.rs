@@ -43,7 +43,6 @@ struct Hole {
 }
 
 /// True for the error of a line that has lost its start.
-#[doc(hidden)]
 pub fn lacks_start(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(|hole: &Hole| hole.reached.is_none())
 }
@@ -77,7 +76,7 @@ pub struct Rebuilt {
 impl Rebuilt {
     /// Copies the pages of a backup into a new temporary file in `directory`.
     async fn from_backup(backup: &Piece, keys: &Identities, directory: &Path) -> Result<Rebuilt> {
-        let mut reader = BackupReader::open_with(&backup.file.place, keys).await?;
+        let mut reader = BackupReader::open(&backup.file.place, keys).await?;
         let Header { version, digest, page_size, pages, .. } = *reader.header();
         // The backup was chosen by its name alone.
         ensure!(version == backup.to, "{} has the version {version}", backup.file.place);
@@ -344,7 +343,7 @@ async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<
     let file = &piece.file.place;
     let size = piece.file.bytes;
     match (piece.is_backup(), can_read) {
-        (true, true) => BackupReader::open_with(file, keys).await?.verify().await.map(drop),
+        (true, true) => BackupReader::open(file, keys).await?.verify().await.map(drop),
         (true, false) => read_header(file, size).await.map(drop),
         (false, true) => segment::read(file, size, keys, &mut |_, _| Ok(())).await.map(drop),
         (false, false) => read_head(file, size).await.map(drop),

@@ -81,7 +81,6 @@ pub struct Commit {
 
 /// The size of a database. SQLite frees pages without writing to them, so only a change of these
 /// numbers shows that a `DELETE` was large.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct PageUse {
     all: u32,
@@ -119,7 +118,6 @@ pub struct Batch {
     /// Number of changed pages.
     pub pages: u64,
     /// The size of the database at `end`, if the caller has set it for `begin`.
-    #[doc(hidden)]
     pub page_use: Option<PageUse>,
     pub(super) earliest_ms: u64,
     pub(super) latest_ms: u64,

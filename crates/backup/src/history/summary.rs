@@ -5,7 +5,6 @@ use std::fmt;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Result;
-use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
@@ -91,22 +90,11 @@ pub fn spans(line: &Line) -> Vec<Span> {
     spans
 }
 
-#[derive(Default, Serialize, Deserialize)]
-pub struct Summary {
-    pub spans: Vec<Span>,
-    /// Ordered by time.
-    pub commits: Vec<Commit>,
-    /// Files that cannot be read.
-    pub faults: Vec<String>,
-}
-
 /// A commit that an operator may look for. Its details are `None` until a replay has found them.
-#[doc(hidden)]
 #[derive(Serialize, Deserialize)]
 pub struct Notable {
     #[serde(flatten)]
     pub commit: Commit,
-    #[serde(default)]
     pub line: String,
     /// Statements that lead from the schema before the commit to the one after it.
     pub sql: Option<String>,
@@ -114,8 +102,7 @@ pub struct Notable {
     pub tables: Option<Vec<String>>,
 }
 
-/// A [`Summary`] with room for details. Its JSON only adds keys to that of a summary.
-#[doc(hidden)]
+/// What an archive can restore, and its notable commits.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Report {
     pub spans: Vec<Span>,
@@ -124,7 +111,6 @@ pub struct Report {
     /// Files that cannot be read.
     pub faults: Vec<String>,
     /// Why details are missing.
-    #[serde(default)]
     pub notes: Vec<String>,
 }
 
@@ -149,15 +135,7 @@ async fn notable_in((line, piece): (String, Piece)) -> Result<(String, Vec<Commi
     Ok((line, notable))
 }
 
-pub fn summarize(lines: &[Line]) -> BoxFuture<'_, Result<Summary>> {
-    Box::pin(async move {
-        let Report { spans, commits, faults, .. } = report(lines).await?;
-        Ok(Summary { spans, commits: commits.into_iter().map(|it| it.commit).collect(), faults })
-    })
-}
-
 /// Reads the head of each segment.
-#[doc(hidden)]
 pub async fn report(lines: &[Line]) -> Result<Report> {
     let mut report = Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
     let mut pieces = Vec::new();

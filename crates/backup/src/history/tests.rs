@@ -205,7 +205,8 @@ fn merged_files_keep_each_commit_and_its_time() -> Result<()> {
                 }
             }
             assert!(archive.refusal(AsOf::Time(25_000)).await.contains("to version 24 at"));
-            let commits = summarize(&archive.lines().await?).await?.commits.into_iter();
+            let commits =
+                report(&archive.lines().await?).await?.commits.into_iter().map(|it| it.commit);
             let changes: Vec<_> =
                 commits.filter(|it| it.changes_schema).map(|it| it.version).collect();
             assert_eq!(changes, [4, 8, 12, 16, 20, 24]);

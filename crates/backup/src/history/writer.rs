@@ -111,14 +111,12 @@ impl Writer {
 
     /// Keeps commits from before `start_ms` out of later merges. A merged file is a new one, so it
     /// would bring back commits that have expired.
-    #[doc(hidden)]
     pub fn merge_nothing_before(&mut self, start_ms: u64) {
         let old = self.kept.iter().take_while(|kept| kept.batch.earliest_ms < start_ms).count();
         self.kept.drain(..old);
     }
 
     /// Makes it keep no more than its share of the memory, among this many writers.
-    #[doc(hidden)]
     pub fn share_memory_among(&mut self, writers: usize) {
         self.kept_bytes_max = KEPT_BYTES_MAX.min(ALL_KEPT_BYTES_MAX / writers.max(1));
     }

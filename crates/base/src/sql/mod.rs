@@ -7,15 +7,10 @@
 //! extra semicolons.
 
 // Public only for the other crates of Quire.
-#[doc(hidden)]
 pub mod counters;
-#[doc(hidden)]
 pub mod lexer;
-#[doc(hidden)]
 pub mod pragma;
-#[doc(hidden)]
 pub mod redact;
-#[doc(hidden)]
 pub mod references;
 
 use lexer::{Token, is_any, offset, scan, token, unquote};

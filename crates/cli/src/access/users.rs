@@ -22,7 +22,7 @@ use quire_client::Value;
 use quire_config::duration::in_words;
 
 use crate::api::Api;
-use crate::api::answers::{AccessChange, KeptChanges, Token, User, Users};
+use crate::api::answers::{Access, AccessChange, KeptChanges, Token, User, Users};
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
@@ -221,7 +221,7 @@ fn warn(answer: &Json) {
 }
 
 fn list(listed: &Users, mode: Mode) -> Result<()> {
-    if listed.access == "open" {
+    if listed.access == Access::Open {
         eprintln!("access control is off, so every client is an admin: see `quire access on`");
     }
     let rows: Vec<_> = listed.users.iter().map(|user| user_row(user, mode)).collect();

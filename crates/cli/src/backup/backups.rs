@@ -184,7 +184,7 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
 async fn verify(file: &str, identity: &IdentityArgs) -> Result<()> {
     let spool = Spool::of_input(file).await?;
     let place = Place::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
-    let reader = BackupReader::open_with(&place, &identity.read()?).await?;
+    let reader = BackupReader::open(&place, &identity.read()?).await?;
     let header = reader.header().clone();
     say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
     Ok(())

@@ -14,7 +14,7 @@ use serde_json::json;
 use quire_backup::encryption::{Identities, Recipients};
 use quire_disk::directory_of;
 
-use crate::api::{Api, text};
+use crate::api::Api;
 use crate::backup::statuses;
 use crate::process::{note, say};
 
@@ -35,7 +35,7 @@ impl IdentityArgs {
             !is_key,
             "an identity is the name of a file with the private key, not the key itself"
         );
-        let read = || Identities::parse(&quire_text::read_lines(path)?);
+        let read = || Identities::parse(&quire_base::text::read_lines(path)?);
         read().with_context(|| path.display().to_string())
     }
 }
@@ -65,11 +65,10 @@ pub(super) fn generate(path: &Path) -> Result<()> {
 /// Sets the cluster's public keys, if there are any or `is_off`. Shows them.
 pub(super) async fn encrypt(api: &Api, keys: &[String], is_off: bool) -> Result<()> {
     if is_off || !Recipients::parse(keys)?.is_empty() {
-        let before = api.get("/encryption").await?["recipients"].take();
+        let before = api.recipients().await?;
         api.call(Method::PUT, "/encryption", json!({ "recipients": keys })).await?;
-        let has_replaced_key = before.as_array().is_some_and(|all| {
-            all.iter().any(|old| keys.iter().all(|new| new.trim() != text(old).trim()))
-        });
+        let has_replaced_key =
+            before.iter().any(|old| keys.iter().all(|new| new.trim() != old.trim()));
         statuses::wait_for_new_keys(api).await;
         if has_replaced_key {
             note(
@@ -78,8 +77,7 @@ pub(super) async fn encrypt(api: &Api, keys: &[String], is_off: bool) -> Result<
             );
         }
     }
-    let keys: Vec<String> =
-        serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+    let keys = api.recipients().await?;
     match keys.is_empty() {
         true => say("schedules and archives are not encrypted"),
         false => say(format_args!("backups and archives are encrypted for {}", keys.join(", "))),

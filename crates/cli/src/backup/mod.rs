@@ -3,7 +3,6 @@
 pub(crate) mod backups;
 mod brief;
 pub mod history;
-pub(crate) mod identity;
 pub mod keys;
 pub(crate) mod restore;
 mod room;

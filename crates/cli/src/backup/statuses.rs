@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use serde::Deserialize;
 use tokio::time::Instant;
 
+use crate::api::answers::{ArchiveRule, ArchiveStatus, Archives};
 use crate::output::table::{Mode, Output};
 use quire_backup::bucket::Requests;
 use quire_backup::history::show_time;
@@ -23,54 +23,20 @@ pub(crate) const SYSTEM: &str = "_quire";
 /// Warnings that `quire archive status` prints. Its table has all archives.
 const WARNINGS_MAX: usize = 10;
 
-/// The answer to `GET /archives`.
-#[derive(Deserialize)]
-pub(crate) struct Archives {
-    pub archives: Vec<Status>,
-    pub rules: Vec<Rule>,
-    pub cluster: Option<String>,
-    /// The leader's, by bucket.
-    requests: BTreeMap<String, Requests>,
-}
-
-#[derive(Deserialize)]
-pub(crate) struct Status {
-    pub database: String,
-    pub destination: String,
-    pub keep_seconds: u64,
-    pub every_seconds: Option<u64>,
-    pub version: Option<u64>,
-    pub lag_seconds: f64,
-    pub is_dropped: bool,
-    pub gaps: Vec<u64>,
-    pub error: Option<String>,
-    pub concern: Option<String>,
-    pub has_current_keys: Option<bool>,
-}
-
-/// Without a destination, a rule is an exception.
-#[derive(Deserialize)]
-pub(crate) struct Rule {
-    pub pattern: String,
-    pub destination: Option<String>,
-    pub keep_seconds: Option<u64>,
-    pub every_seconds: Option<u64>,
-}
-
 impl Archives {
     /// With `only`, it may lack the archives of other databases, but has those of [`SYSTEM`].
     pub(crate) async fn get(api: &Api, only: Option<&str>) -> Result<Archives> {
         let filter = only.map(|name| format!("?database={name}")).unwrap_or_default();
-        Ok(serde_json::from_value(api.get(&format!("/archives{filter}")).await?)?)
+        api.get_as(&format!("/archives{filter}")).await
     }
 
     /// Returns the rule that `quire archive on` has set for `set`.
-    pub(crate) fn rule_of(&self, set: &DatabaseSet) -> Option<&Rule> {
+    pub(crate) fn rule_of(&self, set: &DatabaseSet) -> Option<&ArchiveRule> {
         self.rules.iter().find(|it| it.pattern == set.to_string() && it.destination.is_some())
     }
 
     /// Returns the rule that gives an archive to a new database with this name.
-    pub(crate) fn rule_for_name(&self, name: &str) -> Option<&Rule> {
+    pub(crate) fn rule_for_name(&self, name: &str) -> Option<&ArchiveRule> {
         let find = |pattern| self.rules.iter().find(|it| it.pattern == pattern);
         DatabaseSet::patterns_of(name).find_map(find).filter(|it| it.destination.is_some())
     }
@@ -97,7 +63,7 @@ impl Archives {
     }
 }
 
-impl Status {
+impl ArchiveStatus {
     /// Returns what an operator should know, other than an error.
     pub(crate) fn warning(&self) -> Option<String> {
         let gap = |ms: &u64| {
@@ -124,7 +90,7 @@ pub(crate) fn show_keep(seconds: u64) -> String {
 pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let mut listed = Archives::get(api, None).await?;
     listed.archives.sort_by(|a, b| a.database.cmp(&b.database));
-    let row = |it: &Status| -> [Value; 7] {
+    let row = |it: &ArchiveStatus| -> [Value; 7] {
         let lag =
             if it.is_dropped { "dropped".to_owned() } else { format!("{:.1}s", it.lag_seconds) };
         [
@@ -140,7 +106,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     let columns = ["database", "destination", "keep", "version", "lag", "gaps", "error"];
     Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
 
-    for Rule { pattern, destination, every_seconds, .. } in &listed.rules {
+    for ArchiveRule { pattern, destination, every_seconds, .. } in &listed.rules {
         let Some(place) = destination else { continue };
         let Ok(Some(set)) = DatabaseSet::parse(pattern) else {
             note(format_args!("note: the next database named {pattern} is archived to {place}"));
@@ -149,7 +115,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
         let of = if set.is_all() { String::new() } else { format!(" of {set}") };
         let names = Vec::from_iter(listed.exceptions().filter(|it| set.includes(it))).join(", ");
         let except = if names.is_empty() { names } else { format!(", except {names}") };
-        let every = every_seconds.filter(|seconds| *seconds > 1);
+        let every = Some(*every_seconds).filter(|seconds| *seconds > 1);
         let every = every.map(|it| format!(" every {}", show_keep(it))).unwrap_or_default();
         note(format_args!("note: each new database{of} is archived to {place}{every}{except}"));
     }
@@ -169,7 +135,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
         bail!("no database is archived: see `quire archive on --all DESTINATION`");
     }
 
-    let warnings: Vec<String> = listed.archives.iter().filter_map(Status::warning).collect();
+    let warnings: Vec<String> = listed.archives.iter().filter_map(ArchiveStatus::warning).collect();
     for warning in warnings.iter().take(WARNINGS_MAX) {
         note(format_args!("warning: {warning}"));
     }
@@ -183,9 +149,9 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
 fn note_own_intervals(listed: &Archives) {
     let mut names_by_seconds: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     for status in listed.archives.iter().filter(|it| !it.is_dropped && it.database != SYSTEM) {
-        let of_rule = listed.rule_for_name(&status.database).and_then(|it| it.every_seconds);
-        if let Some(seconds) = status.every_seconds.filter(|it| *it != of_rule.unwrap_or(1)) {
-            names_by_seconds.entry(seconds).or_default().push(status.database.clone());
+        let of_rule = listed.rule_for_name(&status.database).map_or(1, |it| it.every_seconds);
+        if status.every_seconds != of_rule {
+            names_by_seconds.entry(status.every_seconds).or_default().push(status.database.clone());
         }
     }
     for (seconds, names) in names_by_seconds {
@@ -232,7 +198,7 @@ pub(crate) async fn wait_for_new_keys(api: &Api) {
             }
         };
         let mut waiting = Vec::from_iter(&listed.archives);
-        waiting.retain(|it| !it.is_dropped && it.has_current_keys != Some(true));
+        waiting.retain(|it| !it.is_dropped && !it.has_current_keys);
         let Some(first) = waiting.first() else { return };
 
         if waiting.iter().all(|it| it.error.is_some()) || Instant::now() >= deadline {

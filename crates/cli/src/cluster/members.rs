@@ -23,7 +23,7 @@ use quire_client::wire::response::UNKNOWN;
 use quire_client::{self, Client, DriverError, Options, Role};
 
 use crate::api::Api;
-use crate::api::answers::{ClearedLoss, ClusterName, ClusterState, Invitation};
+use crate::api::answers::{ClearedLoss, ClusterState, ConfirmedCopy, Identity, Invitation};
 use crate::args::{ServerArgs, parse_wait};
 use crate::ask::{self, ANSWER_MAX, learn_name};
 use crate::credentials::THIS_NODE;
@@ -181,7 +181,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Name { asked, name } => {
             let answer = super::name::run(&asked.api(), name.as_deref()).await?;
-            let text = super::name::describe(&ClusterName::deserialize(&answer)?);
+            let text = super::name::describe(&Identity::deserialize(&answer)?);
             asked.show(&[answer], |_| text)
         }
         ClusterCommand::Invite(asked) => {
@@ -200,9 +200,10 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
         ClusterCommand::ConfirmCopy(asked) => {
             let answer =
                 asked.api().call(Method::DELETE, "/cluster/copy", serde_json::Value::Null).await?;
-            let text = match answer["confirmed"] == true {
-                true => "this cluster deletes old files at its destinations again",
-                false => "there was nothing to confirm",
+            let text = if ConfirmedCopy::deserialize(&answer)?.confirmed {
+                "this cluster deletes old files at its destinations again"
+            } else {
+                "there was nothing to confirm"
             };
             asked.show(&[answer], |_| text.to_owned())
         }

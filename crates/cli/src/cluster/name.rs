@@ -5,7 +5,7 @@ use hyper::Method;
 use serde_json::{Value as Json, json};
 
 use crate::api::Api;
-use crate::api::answers::ClusterName;
+use crate::api::answers::Identity;
 
 const PATH: &str = "/cluster/name";
 
@@ -17,8 +17,8 @@ pub(super) async fn run(api: &Api, name: Option<&str>) -> Result<Json> {
     api.get(PATH).await
 }
 
-pub(super) fn describe(answer: &ClusterName) -> String {
-    let id = answer.cluster.as_deref().unwrap_or_default();
+pub(super) fn describe(answer: &Identity) -> String {
+    let id = &answer.cluster;
     match &answer.name {
         Some(name) => format!("{name} (cluster {id})"),
         None => format!("the cluster {id} has no name"),

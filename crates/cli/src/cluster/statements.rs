@@ -4,8 +4,8 @@ use anyhow::Result;
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, ColumnConstraint, Table, Width};
 use hyper::Method;
-use serde::{Deserialize, Serialize};
 
+use crate::api::answers::{Statements, Totals};
 use crate::data::database::ClusterArgs;
 use crate::output::escape::one_line;
 use crate::output::table::with_header;
@@ -33,26 +33,6 @@ pub struct StatementsArgs {
     reset: bool,
 }
 
-#[derive(Deserialize)]
-struct Listed {
-    statements: Vec<Totals>,
-}
-
-#[derive(Deserialize, Serialize)]
-struct Totals {
-    statement: String,
-    since: u64,
-    calls: u64,
-    errors: u64,
-    seconds: f64,
-    rows_returned: u64,
-    rows_changed: u64,
-    full_scans: u64,
-    slot_waits: u64,
-    slot_wait_seconds: f64,
-    conflicts: u64,
-}
-
 pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
     let api = args.cluster.api();
     let database = &args.database;
@@ -63,7 +43,7 @@ pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
         return Ok(());
     }
 
-    let Listed { statements } = api.get_as(&path).await?;
+    let Statements { statements, .. } = api.get_as(&path).await?;
     let (shown, others) = statements.split_at(args.limit.min(statements.len()));
     if args.json {
         say_json(shown)?;
@@ -93,7 +73,7 @@ fn table(statements: &[Totals]) -> Table {
         "errors",
     ]);
     for totals in statements {
-        let ms = totals.seconds * 1000.0;
+        let ms = totals.time.as_secs_f64() * 1000.0;
         let figures = [
             totals.calls.to_string(),
             format!("{ms:.1}"),
@@ -102,7 +82,7 @@ fn table(statements: &[Totals]) -> Table {
             totals.rows_changed.to_string(),
             totals.full_scans.to_string(),
             totals.slot_waits.to_string(),
-            format!("{:.1}", totals.slot_wait_seconds * 1000.0),
+            format!("{:.1}", totals.slot_wait.as_secs_f64() * 1000.0),
             totals.conflicts.to_string(),
             totals.errors.to_string(),
         ];

@@ -294,7 +294,7 @@ fn draw_slow(output: &mut Output<'_>, now: &BTreeMap<u64, Sample>) -> Result<()>
 
     let unix = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
     let row = |slow: &SlowStatement| -> [Value; 4] {
-        let age = Duration::from_secs(unix.saturating_sub(slow.at.unwrap_or(unix)));
+        let age = Duration::from_secs(unix.saturating_sub(slow.at));
         [
             humantime::format_duration(age).to_string().into(),
             slow.database.as_str().into(),
@@ -327,8 +327,6 @@ async fn projections(api: &Api, client: &Client) -> Vec<[Value; 4]> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{from_value, json};
-
     use super::*;
 
     fn picture(width: Option<u16>) -> String {
@@ -336,16 +334,26 @@ mod tests {
             id,
             address: "192.168.100.101:9001".to_owned(),
             role: "voter".to_owned(),
-            lag_entries: None,
+            ..Member::default()
         };
         let long = "a very long text ".repeat(9);
-        let slow = json!({ "statements": [{ "database": "shop", "statement": long }] });
+        let slow = SlowStatement {
+            at: u64::MAX,
+            database: "shop".into(),
+            seconds: 0.0,
+            statement: long.clone(),
+        };
         let sample = Sample {
             at: Instant::now(),
             address: String::new(),
-            cluster: from_value(json!({ "leader": 1, "term": 2, "trouble": long })).unwrap(),
+            cluster: ClusterState {
+                leader: Some(1),
+                term: 2,
+                trouble: Some(long),
+                ..Default::default()
+            },
             metrics: [("quire_memory_bytes{used}".to_owned(), 123.0 * 1024.0)].into(),
-            slow: from_value(slow).unwrap(),
+            slow: SlowStatements { statements: vec![slow] },
         };
         let now = BTreeMap::from([(1, sample)]);
         let mut picture = Vec::new();

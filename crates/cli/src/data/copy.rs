@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use bytesize::ByteSize;
 use hyper::Method;
 use serde_json::json;
@@ -10,7 +10,7 @@ use serde_json::json;
 use super::database::{explain, granted_on, look_up};
 use super::sets::SetRoles;
 use crate::api::Api;
-use crate::api::answers::Copied;
+use crate::api::answers::Imported;
 use crate::output::table::Output;
 use crate::process::{note, unless_interrupted};
 use quire_base::DatabaseName;
@@ -42,10 +42,11 @@ pub(super) async fn run(
     let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * pages };
     let path = format!("/db/{from}/copy");
     let copy = async { Ok(api.call_as(Method::POST, &path, json!({ "to": to })).await) };
-    let Copied { bytes, version } = match unless_interrupted(copy).await {
+    let Imported { bytes, version, .. } = match unless_interrupted(copy).await {
         Ok(answer) => answer?,
         Err(signal) => bail!("{signal}, but the cluster may go on to make {to}"),
     };
+    let version = version.context("the answer lacks the version of the source")?;
 
     // The copy is made, so a closed output is no failure.
     let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
-use serde::Deserialize as _;
-use serde_json::Value as Json;
+use serde::de::DeserializeOwned;
 
 use crate::output::table::{Mode, Output};
 use quire_base::{DatabaseSet, InvalidDatabaseSet};
@@ -17,9 +16,9 @@ use quire_client::{Client, DriverError, Options, Schedule, ScheduleStatus, Value
 use super::sets::{self, SetRoles, Which};
 use super::{copy, settings};
 use crate::api::Api;
-use crate::api::answers::{Listed, Users};
+use crate::api::answers::{Archives, Listed, Users};
 use crate::args::{ServerArgs, parse_wait};
-use crate::backup::statuses::{Archives, show_keep};
+use crate::backup::statuses::show_keep;
 use crate::process::note;
 
 /// Time limit and number of the attempts of [`look_up`].
@@ -171,8 +170,7 @@ pub(super) async fn warn_of_failing_archive(client: &Client, name: &str) {
 }
 
 async fn archives_of(client: &Client, name: &str) -> Option<Archives> {
-    let listed = look_up(client, None, &format!("/archives?database={name}")).await.ok()?;
-    serde_json::from_value(listed).ok()
+    look_up(client, None, &format!("/archives?database={name}")).await.ok()
 }
 
 /// A database has one archive. So one that brings its own to another destination than that of the
@@ -228,14 +226,18 @@ async fn schedules_after_rename(client: &Client, old: &str, new: &str) -> Vec<St
 }
 
 /// Gets `path` of the HTTP API from the member `at`, or else from the leader.
-pub async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Json> {
+pub async fn look_up<T: DeserializeOwned>(
+    client: &Client,
+    at: Option<&str>,
+    path: &str,
+) -> Result<T> {
     let mut attempts = 0;
     loop {
         let address = match at {
             Some(address) => address.to_owned(),
             None => client.address_in_use().await?,
         };
-        let answer = Api { addresses: vec![address], timeout: LOOK_UP_MAX }.get(path).await;
+        let answer = Api { addresses: vec![address], timeout: LOOK_UP_MAX }.get_as(path).await;
         attempts += 1;
         if answer.is_ok() || attempts == LOOK_UPS_MAX {
             return answer;
@@ -243,11 +245,8 @@ pub async fn look_up(client: &Client, at: Option<&str>, path: &str) -> Result<Js
     }
 }
 
-/// Describes the roles and tokens for exactly this database, from the answer to `GET /users`.
-pub fn granted_on(listed: &Json, database: &str) -> Vec<String> {
-    // The result only goes into notes, so an answer that cannot be read is no failure.
-    let listed = Users::deserialize(listed).unwrap_or_default();
-
+/// Describes the roles and tokens for exactly this database.
+pub fn granted_on(listed: &Users, database: &str) -> Vec<String> {
     let mut granted = Vec::new();
     for user in &listed.users {
         if let Some(role) = user.roles.get(database) {
@@ -302,7 +301,7 @@ pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Resul
     Ok(listed)
 }
 
-pub fn is_missing_database(error: &DriverError) -> bool {
+pub(crate) fn is_missing_database(error: &DriverError) -> bool {
     let DriverError::Sqlite { code: code::CANTOPEN, message } = error else { return false };
     message.starts_with(code::MISSING_DATABASE)
 }
@@ -311,7 +310,7 @@ pub fn is_missing_database(error: &DriverError) -> bool {
 pub fn explain(error: DriverError) -> anyhow::Error {
     match error {
         DriverError::Sqlite { code: code::PARSE, .. } => {
-            anyhow!("the node runs an earlier version of quire: upgrade all members first")
+            anyhow!("the server does not know this request: it is no node of Quire 0.17 or later")
         }
         DriverError::OutcomeUnknown { cause } => {
             anyhow!("it is unknown if the change was made ({cause}): look before you repeat it")

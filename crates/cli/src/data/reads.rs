@@ -3,12 +3,12 @@
 use anyhow::Result;
 use clap::Subcommand;
 use hyper::Method;
-use serde::Deserialize;
 use serde_json::Value;
 
 use super::sets::Which;
 use super::settings;
 use crate::api::Api;
+use crate::api::answers::DefaultLevel;
 use crate::process::{note, say};
 use quire_base::ReadLevel;
 
@@ -37,11 +37,6 @@ pub enum ReadsCommand {
     },
 }
 
-#[derive(Deserialize)]
-struct Setting {
-    level: String,
-}
-
 pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
     let change = async |which, method| {
         settings::change(api, which, (method, "lease-reads"), Value::Null).await
@@ -56,8 +51,10 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
         }
         ReadsCommand::Show { database } => {
             let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;
-            settings::for_each(api, database, read, |name, Setting { level }| tell(name, &level))
-                .await?;
+            settings::for_each(api, database, read, |name, DefaultLevel { level }| {
+                tell(name, &level)
+            })
+            .await?;
         }
     }
     Ok(())

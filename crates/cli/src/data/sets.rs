@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail, ensure};
 use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde::Deserialize as _;
 
 use super::database::look_up;
 use crate::api::Api;
@@ -162,10 +161,9 @@ impl SetRoles {
         SetRoles::of(&look_up(client, None, "/users").await.unwrap_or_default())
     }
 
-    /// Reads the answer to `GET /users`.
-    pub(crate) fn of(listed: &serde_json::Value) -> SetRoles {
+    pub(crate) fn of(listed: &Users) -> SetRoles {
         let mut roles = Vec::new();
-        for user in Users::deserialize(listed).unwrap_or_default().users {
+        for user in &listed.users {
             for (on, role) in &user.roles {
                 if let (Ok(Some(set)), Ok(role)) = (DatabaseSet::parse(on), role.parse())
                     && !set.is_all()

@@ -2,22 +2,13 @@
 
 use anyhow::Result;
 use hyper::Method;
-use serde::Deserialize;
 use serde_json::Value as Json;
 
 use super::sets::{self, Round, Which};
 use crate::api::Api;
+use crate::api::answers::Settings;
 use crate::output::table::Output;
 use quire_client::Value;
-
-/// The answer to `GET /db/NAME/settings`.
-#[derive(Deserialize)]
-pub(crate) struct Settings {
-    concurrent: bool,
-    changes: bool,
-    reads: String,
-    replicas: bool,
-}
 
 /// Each is also the command that changes it.
 const NAMES: [&str; 4] = ["concurrent", "changes", "reads", "replicas"];

@@ -99,7 +99,7 @@ pub async fn upload(
 }
 
 /// End of the error of an upload that had no effect.
-pub const UNCHANGED: &str = "; nothing was changed";
+pub(crate) const UNCHANGED: &str = "; nothing was changed";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);

@@ -231,7 +231,7 @@ fn input() -> Result<String> {
     let mut bytes = Vec::new();
     io::stdin().take(INPUT_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() <= INPUT_BYTES_MAX, "an event holds at most {PAYLOAD_BYTES_MAX} bytes");
-    Ok(quire_text::decode(&bytes)?)
+    Ok(quire_base::text::decode(&bytes)?)
 }
 
 async fn append(db: Arc<dyn Database>, log: &str, body: &[u8]) -> Result<()> {

@@ -1,30 +1,15 @@
 //! Tells the operator where the readers of event logs continue after a restore.
 
-use serde::Deserialize;
-
 use quire_client::Client;
 
+use crate::api::answers::{RestoredLog, RestoredLogs};
 use crate::data::database::look_up;
 use crate::process::note;
-
-/// The answer to `GET /db/NAME/restored-logs`.
-#[derive(Default, Deserialize)]
-struct RestoredLogs {
-    logs: Vec<RestoredLog>,
-}
-
-#[derive(Deserialize)]
-struct RestoredLog {
-    kind: String,
-    name: String,
-    restored_head: String,
-    resume_after: Option<String>,
-}
 
 /// Prints a note for each log. The restore is done, so a leader that cannot tell is no failure.
 pub(crate) async fn note_positions(client: &Client, database: &str) {
     let answer = look_up(client, None, &format!("/db/{database}/restored-logs")).await;
-    let listed = RestoredLogs::deserialize(answer.unwrap_or_default()).unwrap_or_default();
+    let listed: RestoredLogs = answer.unwrap_or_default();
     for RestoredLog { kind, name, restored_head, resume_after } in listed.logs {
         let advice = match resume_after {
             Some(shared) => format!(

@@ -71,10 +71,10 @@ impl Mode {
 }
 
 /// Largest number of rows in a table. More rows begin another table.
-pub const TABLE_ROWS_MAX: usize = 10_000;
+pub(crate) const TABLE_ROWS_MAX: usize = 10_000;
 
 /// Size limit of a table's text, in bytes. Once it is reached, the next row begins a new table.
-pub const TABLE_BYTES_MAX: usize = 16 << 20;
+pub(crate) const TABLE_BYTES_MAX: usize = 16 << 20;
 
 /// The user's choices. With `None`, the mode decides.
 #[derive(Default)]
@@ -91,13 +91,13 @@ pub struct Style {
 
 /// True if a spreadsheet may run `text` as a formula. Leading `'` are skipped, so that a reader can
 /// tell the guard from a `'` of the text.
-pub fn is_formula(text: &[u8]) -> bool {
+pub(crate) fn is_formula(text: &[u8]) -> bool {
     text.iter().find(|byte| **byte != b'\'').is_some_and(|first| b"=+-@\t\r".contains(first))
 }
 
 /// True for a formula, unless it is a phone number. That has no letter, so it can name no function
 /// and no cell.
-pub fn needs_guard(text: &[u8]) -> bool {
+pub(crate) fn needs_guard(text: &[u8]) -> bool {
     const PHONE_DIGITS_MIN: usize = 7;
     let is_phone_number = text.strip_prefix(b"+").is_some_and(|number| {
         number.iter().all(|byte| b"0123456789 ()./-".contains(byte))

@@ -149,7 +149,7 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
         let advice = "choose another directory with --dir";
         CommandError::Usage(format!("{name} cannot be used ({error}): {advice}"))
     };
-    let text = match quire_text::read_lines(&path) {
+    let text = match quire_base::text::read_lines(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             return if is_empty(dir).map_err(unusable)? {

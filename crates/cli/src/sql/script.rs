@@ -18,8 +18,8 @@ use std::path::Path;
 use anyhow::Context as _;
 
 use quire_base::sql::is_reserved;
+use quire_base::text::{Line, is_invisible};
 use quire_client::sql::{self, Piece, Verb};
-use quire_text::{Line, is_invisible};
 
 use super::command::Command;
 
@@ -82,7 +82,7 @@ impl Step<'_> {
 }
 
 pub(crate) fn read(file: &Path) -> anyhow::Result<String> {
-    quire_text::read(file).with_context(|| format!("cannot read {}", file.display()))
+    quire_base::text::read(file).with_context(|| format!("cannot read {}", file.display()))
 }
 
 /// True for blanks, also those that SQLite would read as a part of a name.

@@ -52,7 +52,7 @@ fn read(path: &Path) -> io::Result<Vec<Server>> {
         }
         Ok(_) => {}
     }
-    let text = quire_text::read_lines(path).map_err(|error| named(path, error))?;
+    let text = quire_base::text::read_lines(path).map_err(|error| named(path, error))?;
     // The first versions of go-dqlite leave an empty file.
     if text.trim().is_empty() {
         return Ok(Vec::new());

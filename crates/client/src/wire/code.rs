@@ -19,8 +19,7 @@ pub const BUSY_SNAPSHOT: u64 = 517;
 /// would be unsafe here. After such a code, dqlite's Python client assumes that no transaction is
 /// open. Its `commit()` then reports success without asking the server.
 pub const TRANSACTION_ENDED: u64 = 1 | 42 << 8;
-/// Code that earlier builds of Quire sent instead of [`TRANSACTION_ENDED`]. Our client understands
-/// this code, but our server no longer sends it.
+/// SQLITE_ABORT_ROLLBACK. Our client takes it for [`TRANSACTION_ENDED`].
 pub const ABORT_ROLLBACK: u64 = 516;
 /// SQLITE_NOMEM: the node's memory for clients is used up.
 pub const NOMEM: u64 = 7;
@@ -60,7 +59,7 @@ pub const NOT_LEADER: u64 = 10 | 40 << 8;
 /// was executed. dqlite's clients pass this code on to their caller. After [`LEADERSHIP_LOST`],
 /// go-dqlite would repeat the request and might execute it twice.
 pub const OUTCOME_UNKNOWN: u64 = 10 | 42 << 8;
-/// Code that dqlite and earlier builds of Quire send instead of [`OUTCOME_UNKNOWN`]. Our client
+/// Code that dqlite sends instead of [`OUTCOME_UNKNOWN`]. Our client
 /// understands this code. Our server sends it only to dqlite's Python client, in a transaction.
 pub const LEADERSHIP_LOST: u64 = 10 | 41 << 8;
 /// Code that old dqlite servers send instead of [`NOT_LEADER`]. Quire never sends it.

@@ -528,7 +528,6 @@ fn put_status(out: &mut BytesMut, status: &Status) {
         put_text(out, member.last_error.as_bytes());
     }
     put_text(out, why.as_bytes());
-    // The remaining fields come last because they are newer: earlier builds stop after `why`.
     put_text(out, wrong.as_bytes());
     for member in members {
         out.put_u64_le(member.missing_entries);
@@ -556,9 +555,6 @@ fn read_status(reader: &mut Fields<'_>) -> Result<Status, WireError> {
         });
     }
     status.why = reader.text("a text")?.into();
-    if reader.is_empty() {
-        return Ok(status);
-    }
     status.wrong = reader.text("a text")?.into();
     for member in &mut status.members {
         member.missing_entries = reader.u64("a count of entries")?;

@@ -26,7 +26,7 @@ impl Body {
         down: DownSection,
         is_as_written: bool,
     ) -> Result<Body, Error> {
-        let text = without_lone_cr(text.trim_end_matches(quire_text::is_invisible));
+        let text = without_lone_cr(text.trim_end_matches(quire_base::text::is_invisible));
         let sections = Sections::of(name, &text, down);
         sections.check(is_as_written)?;
         let sql = sections::blank(&sections.up, &transaction_bounds(&sections.up)?);

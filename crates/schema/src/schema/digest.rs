@@ -8,5 +8,5 @@ pub(crate) fn of(bytes: &[u8]) -> String {
 
 /// Returns a digest that stays when an editor changes line ends, or blanks at the end of a line.
 pub(crate) fn of_tidy(text: &str) -> String {
-    of(quire_text::tidy(text).trim_end().as_bytes())
+    of(quire_base::text::tidy(text).trim_end().as_bytes())
 }

@@ -164,7 +164,7 @@ pub const EXTENSIONS: &str = "extensions";
 /// The file cannot be read, a line is not a valid name, or a name is there twice.
 pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
     let mut extensions = Extensions::new();
-    let text = match quire_text::read_lines(path) {
+    let text = match quire_base::text::read_lines(path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(failed(path, &error)),

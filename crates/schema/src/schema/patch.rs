@@ -56,7 +56,7 @@ impl PatchFile {
         let bytes = quire_disk::read_all(&*self.disk, &self.path)
             .map_err(|error| failed("failed to read file", error.to_string()))?;
         let digest = digest::of(&bytes);
-        let text = quire_text::decode(&bytes)
+        let text = quire_base::text::decode(&bytes)
             .map_err(|error| failed("failed to read file", error.to_string()))?;
         let tidy_digest = digest::of_tidy(&text);
         Ok(Some(Patch { file: self.clone(), text, digest, tidy_digest }))

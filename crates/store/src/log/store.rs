@@ -192,14 +192,12 @@ impl Log {
 
     /// Lets a simulation, which cannot block in a sync, play a slow disk. Calls with a higher
     /// number than `last` stay unwritten. `None` holds no call.
-    #[doc(hidden)]
     pub fn hold_calls_after(&self, last: Option<u64>) {
         self.inner.front.lock().held_after = last;
         self.inner.lane.poke();
     }
 
     /// Number of the newest call that the lane has not taken.
-    #[doc(hidden)]
     pub fn last_queued_call(&self) -> Option<u64> {
         self.inner.front.lock().queue.last().map(|call| call.number)
     }

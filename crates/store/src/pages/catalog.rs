@@ -134,13 +134,8 @@ impl Databases {
 impl Catalog {
     /// Opens the databases of a data directory as its checkpoint record describes them.
     pub fn open(disk: Arc<dyn Disk>) -> Result<Catalog, PagesError> {
-        Catalog::open_with(disk, Arc::default())
-    }
-
-    /// Opens the databases, and refuses transactions while `room` reports too little free space.
-    pub(crate) fn open_with(disk: Arc<dyn Disk>, room: Arc<Room>) -> Result<Catalog, PagesError> {
         disk.create_dir("databases")?;
-        let spill = SpillSpace::new(disk.clone(), room, limits::SPILL_BYTES_MAX);
+        let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
         let installed = install::recover(&*disk)?;
         let record = read_record(&*disk)?;
         if !record.moves.is_empty() {
@@ -160,7 +155,7 @@ impl Catalog {
                 Err(PagesError::Damaged { what, .. }) => Some(what),
                 Err(error) => return Err(error),
             };
-            let store = Store::open_with(&node, entry, stem);
+            let store = Store::open(&node, entry, stem);
             // The damaged database is repaired from another member, while the others are served.
             if let Some(what) = damage {
                 let _ = store.set_damaged(what);
@@ -281,7 +276,7 @@ impl Catalog {
         // After a change of the catalog, files of another database may still have this name.
         let stem = self.last_change().map_or(name.clone(), |_| DatabaseName::hidden(id));
         let described = DatabaseDescription { id, name, page_size, folded };
-        let store = Store::open_with(&self.node, described, stem);
+        let store = Store::open(&self.node, described, stem);
         self.databases.write().insert(store.clone());
         store
     }
@@ -293,13 +288,11 @@ impl Catalog {
     }
 
     /// Returns the memory and the files that hold page images.
-    #[doc(hidden)]
     pub fn spill_space(&self) -> &Arc<SpillSpace> {
         &self.node.spill
     }
 
     /// Frees the memory of cached page hashes.
-    #[doc(hidden)]
     pub fn forget_cached_hashes(&self) {
         self.node.hashes.clear();
     }

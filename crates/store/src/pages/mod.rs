@@ -51,9 +51,7 @@ pub use error::{PagesError, Removal};
 pub use formats::newer_format;
 pub use page::{PageNo, is_page_size, lock_byte_page, page_hash, read_page_size};
 pub use position::{Applied, DatabaseDescription, Folded, Place, Point, put_name, read_name};
-#[doc(hidden)]
 pub use read_ahead::ReadAhead;
-#[doc(hidden)]
 pub use spill::{HeapLoan, SpillSpace};
 pub use store::snapshot::Snapshot;
 pub use store::{ApplyOutcome, Outgoing, Resolution, Store, Waiting};

@@ -169,7 +169,7 @@ impl SpillSpace {
         self.heap_bytes().saturating_add(bytes) <= self.heap_bytes_max.load(Ordering::Relaxed)
     }
 
-    pub fn ahead_bytes(&self) -> usize {
+    pub(crate) fn ahead_bytes(&self) -> usize {
         self.ahead_bytes.load(Ordering::Relaxed)
     }
 

@@ -285,8 +285,9 @@ pub struct Store {
 }
 
 impl Store {
-    /// Opens a database with a base file at `point`. The delta at `place` made that version.
-    pub fn open(
+    /// For tests: a database outside of any catalog, with a base file at `point`. The delta at
+    /// `place` made that version.
+    pub fn alone(
         disk: Arc<dyn Disk>,
         id: DatabaseId,
         name: DatabaseName,
@@ -297,12 +298,12 @@ impl Store {
         let spill = SpillSpace::new(disk.clone(), Arc::default(), limits::SPILL_BYTES_MAX);
         let (stem, folded) = (name.clone(), Folded { point, place });
         let described = DatabaseDescription { id, name, page_size, folded };
-        Store::open_with(&NodeWide::new(disk, spill), described, stem)
+        Store::open(&NodeWide::new(disk, spill), described, stem)
     }
 
     /// Opens a database. `node` is the state that all databases of this node share. `stem` is the
     /// first part of the database's file names.
-    pub(super) fn open_with(
+    pub(super) fn open(
         node: &Arc<NodeWide>,
         described: DatabaseDescription,
         stem: DatabaseName,

@@ -6,11 +6,12 @@
 
 use std::sync::Arc;
 
-use super::{Outcome, Setting, Wish, exists, finish_ending, warn_of_members};
+use super::{Setting, Wish, exists, finish_ending, unchanged, warn_of_members};
 use crate::backup::history::waiting::{flush_all, listed, refuse};
 use crate::member::archives::{self, Archive, Edit, Rules, Settings, Target};
 use crate::member::{Failure, Member};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
+use quire_cli::api::answers::ArchiveChange;
 
 /// Databases that a warning names.
 const NAMED_MAX: usize = 5;
@@ -26,7 +27,7 @@ pub(crate) async fn turn_on(
     set: &DatabaseSet,
     wish: &Wish,
     except: &[String],
-) -> Result<Outcome, Failure> {
+) -> Result<ArchiveChange, Failure> {
     let all = listed(member).await?;
     let setting = Setting::check(wish, &all).await?;
     let rules = archives::rules(member).await?;
@@ -58,7 +59,7 @@ pub(crate) async fn turn_on(
     if wish.keeps_history
         && let Some(kept_ms) = shortened_ms
     {
-        return Ok(Outcome::unchanged(kept_ms));
+        return Ok(unchanged(kept_ms));
     }
     let only_shortens = kept_ms.is_some() && shortened_ms.is_some();
     let needed = all.iter().filter(|it| is_in(set, it) || it.is_system()).collect();
@@ -78,7 +79,7 @@ pub(crate) async fn turn_on(
         && let Some(system) = &system
         && let Some(age_ms) = setting.age_of_old_files(member, system.id(), target.keep_ms).await?
     {
-        return Ok(Outcome::unchanged(age_ms));
+        return Ok(unchanged(age_ms));
     }
 
     let mut edits = Vec::from_iter(restart);
@@ -120,7 +121,10 @@ pub(crate) async fn turn_on(
     drop(settings);
     let warnings: Vec<String> =
         elsewhere.into_iter().chain(ended).chain(warn_of_members(member).await).collect();
-    Ok(Outcome { warning: (!warnings.is_empty()).then(|| warnings.join("; ")), kept_seconds: None })
+    Ok(ArchiveChange {
+        warning: (!warnings.is_empty()).then(|| warnings.join("; ")),
+        kept_seconds: None,
+    })
 }
 
 /// `all` is ordered by id.

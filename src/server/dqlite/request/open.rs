@@ -2,7 +2,7 @@
 //! size limit of the client's requests.
 //!
 //! dqlite's clients cannot log in. So the name of the database may carry a token: `shop?token=..`.
-//! With `shop?role=schema`, a client gives up its higher roles. An earlier build refuses that name.
+//! With `shop?role=schema`, a client gives up its higher roles.
 //!
 //! *Invariant*: the token is cut off before the name is used or logged.
 

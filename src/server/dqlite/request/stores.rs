@@ -68,7 +68,7 @@ impl DqliteConnection {
             let wire::ImportTarget { pages, replace, check, .. } = target;
             let page_size = usize::try_from(target.page_size).unwrap_or(0);
             let text = target.name.to_string_lossy();
-            let (plain, import) = origins::Import::parse(&text);
+            let (plain, import) = origins::split_name(&text);
             let replace = match (replace, import.source) {
                 (true, _) => Replace::Any,
                 (false, Some(_)) => Replace::Unwritten,
@@ -79,7 +79,7 @@ impl DqliteConnection {
         };
         match action {
             ImportAction::Begin(target) => {
-                let (_, import) = origins::Import::parse(&target.name.to_string_lossy());
+                let (_, import) = origins::split_name(&target.name.to_string_lossy());
                 let id = member.begin_import(&checked(target)?).await?;
                 if let Err(failure) = origins::note(member, id, import).await {
                     // If this fails too, the import is removed after `timeouts.import`.

@@ -35,7 +35,6 @@ impl fmt::Display for Attempt {
 }
 
 /// For the fuzz target: reads a value of the header `quire-attempt`, and writes it again.
-#[doc(hidden)]
 pub fn rewrite_attempt(text: &str) -> Option<String> {
     Attempt::parse(text).map(|attempt| attempt.to_string())
 }

@@ -13,6 +13,9 @@ use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_base::ReadLevel;
+use quire_cli::api::answers::{
+    AccessChange, ClearedLoss, ConfirmedCopy, Invitation, RestoredGrants, Users,
+};
 use quire_client::ScheduleStatus;
 
 /// Has the leader log `line` and run `change`. The answer is the result of `change`.
@@ -94,7 +97,7 @@ pub(super) async fn bring_grants_back(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
     let name = call.database()?;
     let bring = || async {
-        Ok(json!({ "count": databases::bring_grants_back(call.context(), &name).await? }))
+        Ok(RestoredGrants { count: databases::bring_grants_back(call.context(), &name).await? })
     };
     act(&call, format!("bring back the roles and tokens of the dropped {name}"), bring).await
 }
@@ -103,8 +106,7 @@ pub(super) async fn list_users(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
     call.at_leader(|| async {
         let rules = call.context().access.rules();
-        let access = if rules.is_open() { "open" } else { "users" };
-        Ok(json(&json!({ "access": access, "users": rules.users() })))
+        Ok(json(&Users { access: rules.access(), users: rules.users() }))
     })
     .await
 }
@@ -121,7 +123,7 @@ pub(super) async fn import_accounts(call: HttpRequest) -> Answer {
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
     let import = || async {
         access.import_accounts(&accounts).await?;
-        Ok(json!({ "warning": warning }))
+        Ok(AccessChange { token: None, warning: warning.map(str::to_owned) })
     };
     let and = if is_on { ", and turn access control on" } else { "" };
     act(&call, format!("import {} users{and}", accounts.users.len()), import).await
@@ -151,7 +153,7 @@ pub(super) async fn add_token(Variables(name): Variables<String>, call: HttpRequ
     let access = &call.context().access;
     let add = || async {
         let token = access.add_token(&name, &scope).await?;
-        Ok(json!({ "token": token, "warning": scope.warning(&access.rules(), &name) }))
+        Ok(AccessChange { token: Some(token), warning: scope.warning(&access.rules(), &name) })
     };
     act(&call, format!("make a token for the user {name}"), add).await
 }
@@ -174,13 +176,15 @@ pub(super) async fn set_access(call: HttpRequest) -> Answer {
     let is_on = matches!(call.read_json().await?, Setting::Users);
     let access = &call.context().access;
     let warning = (is_on && !access.checks_peers()).then_some(PEERS_UNCHECKED);
-    let turn = || async { Ok(json!({ "token": access.turn(is_on).await?, "warning": warning })) };
+    let turn = || async {
+        Ok(AccessChange { token: access.turn(is_on).await?, warning: warning.map(str::to_owned) })
+    };
     act(&call, format!("turn access control {}", if is_on { "on" } else { "off" }), turn).await
 }
 
 pub(super) async fn invite(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    let invite = || async { Ok(json!({ "invitation": call.context().access.invite().await? })) };
+    let invite = || async { Ok(Invitation { invitation: call.context().access.invite().await? }) };
     act(&call, "invite a node".to_owned(), invite).await
 }
 
@@ -202,12 +206,13 @@ pub(super) async fn rename_certificate(
 
 pub(super) async fn confirm_copy(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    let confirm = || async { Ok(json!({ "confirmed": copies::confirm(call.member()).await? })) };
+    let confirm =
+        || async { Ok(ConfirmedCopy { confirmed: copies::confirm(call.member()).await? }) };
     act(&call, "confirm that this copy has replaced its original".to_owned(), confirm).await
 }
 
 pub(super) async fn clear_losses(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    let clear = || async { Ok(json!({ "cleared": losses::clear(call.member()).await? })) };
+    let clear = || async { Ok(ClearedLoss { cleared: losses::clear(call.member()).await? }) };
     act(&call, "clear the record of lost writes".to_owned(), clear).await
 }

@@ -15,6 +15,7 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::router::Variables;
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet, InvalidDatabaseSet, Permission};
+use quire_cli::api::answers::{ArchiveChange, ArchiveRule, Archives, Encryption};
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
@@ -27,19 +28,15 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
         for (pattern, target) in archives::rules(member).await?.0 {
             let (destination, keep_seconds) =
                 target.map(|it| (it.destination, it.keep_ms / 1000)).unzip();
-            rules.push(json!({
-                "pattern": pattern,
-                "destination": destination,
-                "keep_seconds": keep_seconds,
-                "every_seconds": intervals.of(&pattern).as_secs(),
-            }));
+            let every_seconds = intervals.of(&pattern).as_secs();
+            rules.push(ArchiveRule { pattern, destination, keep_seconds, every_seconds });
         }
-        Ok(json(&json!({
-            "archives": statuses,
-            "rules": rules,
-            "cluster": cluster_name(member.network().cluster()),
-            "requests": BTreeMap::from_iter(quire_backup::bucket::requests()),
-        })))
+        Ok(json(&Archives {
+            archives: statuses,
+            rules,
+            cluster: cluster_name(member.network().cluster()),
+            requests: BTreeMap::from_iter(quire_backup::bucket::requests()),
+        }))
     })
     .await
 }
@@ -112,8 +109,12 @@ async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
     let name = call.database()?;
-    let remove =
-        || async { Ok(json!({ "warning": settings::turn_off(call.member(), &name).await? })) };
+    let remove = || async {
+        Ok(ArchiveChange {
+            warning: settings::turn_off(call.member(), &name).await?,
+            kept_seconds: None,
+        })
+    };
     act(&call, format!("end the archive of {name}"), remove).await
 }
 
@@ -127,7 +128,12 @@ pub(super) async fn turn_set_off(Variables(set): Variables<String>, call: HttpRe
 
 async fn remove_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     let set = admit_set(call, set).await?;
-    let remove = || async { Ok(json!({ "warning": sets::turn_off(call.member(), &set).await? })) };
+    let remove = || async {
+        Ok(ArchiveChange {
+            warning: sets::turn_off(call.member(), &set).await?,
+            kept_seconds: None,
+        })
+    };
     let line = if set.is_all() {
         "end all archives".to_owned()
     } else {
@@ -149,8 +155,7 @@ async fn admit_reader(call: &HttpRequest) -> Result<DatabaseName, Problem> {
 
 pub(super) async fn flush(call: HttpRequest) -> Answer {
     let name = admit_reader(&call).await?;
-    call.at_leader(|| async { Ok(json(&json!(requests::flush(call.member(), &name).await?))) })
-        .await
+    call.at_leader(|| async { Ok(json(&requests::flush(call.member(), &name).await?)) }).await
 }
 
 pub(super) async fn renew(call: HttpRequest) -> Answer {
@@ -172,8 +177,7 @@ pub(super) async fn flush_set(Variables(set): Variables<String>, call: HttpReque
 
 async fn flush_some(call: &HttpRequest, set: Option<&str>) -> Answer {
     let set = admit_set(call, set).await?;
-    call.at_leader(|| async { Ok(json(&json!(requests::flush_set(call.member(), &set).await?))) })
-        .await
+    call.at_leader(|| async { Ok(json(&requests::flush_set(call.member(), &set).await?)) }).await
 }
 
 pub(super) async fn describe(call: HttpRequest) -> Answer {
@@ -185,17 +189,15 @@ pub(super) async fn describe(call: HttpRequest) -> Answer {
     } else {
         Details::OfCurrentDatabase
     };
-    call.at_leader(|| async {
-        Ok(json(&json!(requests::describe(call.member(), &name, details).await?)))
-    })
-    .await
+    call.at_leader(|| async { Ok(json(&requests::describe(call.member(), &name, details).await?)) })
+        .await
 }
 
 /// Whoever may back up a database needs the keys, also from a member without a leader.
 pub(super) async fn list_keys(call: HttpRequest) -> Answer {
     call.client.require(Need::AnyRole).await?;
     let member = call.member();
-    let keys = async || Ok(json(&json!({ "recipients": archives::recipients(member).await? })));
+    let keys = async || Ok(json(&Encryption { recipients: archives::recipients(member).await? }));
     if call.option("local").is_some() {
         member.try_to_catch_up().await;
         return keys().await;

@@ -22,6 +22,7 @@ use crate::server::http::request::HttpRequest;
 use crate::server::net::accepted::Counted;
 use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
+use quire_cli::api::answers::KeptChanges;
 
 /// Interval of the comments that keep a quiet stream open.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
@@ -86,7 +87,10 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
         let [Value::Integer(seconds), Value::Integer(bytes)] = kept.await?.concat()[..] else {
             return Err(not_recorded(&name));
         };
-        Ok(json(&serde_json::json!({ "keep_seconds": seconds, "keep_bytes": bytes })))
+        Ok(json(&KeptChanges {
+            keep_bytes: Some(bytes.cast_unsigned()),
+            keep_seconds: Some(seconds.cast_unsigned()),
+        }))
     })
     .await
 }

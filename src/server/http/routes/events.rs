@@ -11,6 +11,7 @@ use std::time::Duration;
 use axum::response::IntoResponse as _;
 use bytes::Bytes;
 use hyper::http::StatusCode;
+use quire_cli::api::answers::{RestoredLog, RestoredLogs};
 use quire_events::http::{self, Call, Follower, Refusal};
 use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
@@ -115,14 +116,14 @@ pub(super) async fn list_restored_logs(call: HttpRequest) -> Answer {
     for log in notes.imported_logs().await.map_err(unread)? {
         // The log may have been dropped since.
         let shared = Box::pin(notes.shared_with_replaced(&log)).await.unwrap_or_default();
-        logs.push(serde_json::json!({
-            "kind": log.kind.to_string(),
-            "name": log.name,
-            "restored_head": log.head.to_string(),
-            "resume_after": shared.map(|position| position.to_string()),
-        }));
+        logs.push(RestoredLog {
+            kind: log.kind.to_string(),
+            name: log.name,
+            restored_head: log.head.to_string(),
+            resume_after: shared.map(|position| position.to_string()),
+        });
     }
-    Ok(json(&serde_json::json!({ "logs": logs })))
+    Ok(json(&RestoredLogs { logs }))
 }
 
 pub(super) async fn list_checkpoints(call: HttpRequest) -> Answer {

@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures::{Stream, TryStreamExt as _};
 use hyper::http::header::{CONTENT_DISPOSITION, CONTENT_LENGTH};
 use hyper::http::{HeaderValue, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use crate::access::Need;
 use crate::backup::job::{add_origin, header_of, pieces};
@@ -34,6 +34,7 @@ use quire_base::memory::Held;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::sqlite_file::{FileHeader, HEADER_BYTES, SQLITE_MAGIC, prepare_first_page};
 use quire_base::{DatabaseName, limits};
+use quire_cli::api::answers::Imported;
 use quire_client::{Client, DriverError, Import, ImportTarget, Options};
 
 /// Memory that one upload or download is assumed to need.
@@ -43,31 +44,6 @@ const TRANSFER_BYTES: u64 = 16 << 20;
 const STEP_MAX: Duration = Duration::from_secs(30);
 
 type Pieces = Pin<Box<dyn Stream<Item = anyhow::Result<Bytes>> + Send>>;
-
-/// The answer to an upload or a copy.
-#[derive(Default, Serialize)]
-struct Imported {
-    bytes: u64,
-    /// Of the source of a copy.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    version: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    warning: Option<String>,
-    /// Number of the erasures that were repeated.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    erasures: Option<usize>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unrepeated_erasures: Vec<String>,
-}
-
-impl Imported {
-    fn warn(&mut self, warning: String) {
-        self.warning = Some(match self.warning.take() {
-            Some(earlier) => format!("{earlier}; {warning}"),
-            None => warning,
-        });
-    }
-}
 
 fn reserve(call: &HttpRequest) -> Result<Held, Problem> {
     call.take_permit()?;
@@ -336,7 +312,7 @@ async fn import(
         let options = Options { dial, call_timeout: STEP_MAX, create: false, ..Options::default() };
         let bytes = u64::from(target.pages) * u64::from(target.page_size);
         let client = Client::new(addresses, options).map_err(explain)?;
-        let name = origins::Import::parse(&target.name.to_string()).0.to_owned();
+        let name = origins::split_name(&target.name.to_string()).0.to_owned();
         let mut erasures = state.map(|it| Erasures::new(client.clone(), name, target.replace, it));
 
         let mut import = client.import(target).await.map_err(explain)?;

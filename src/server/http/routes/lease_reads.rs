@@ -8,6 +8,7 @@ use crate::server::admin::Operation;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
+use quire_cli::api::answers::DefaultLevel;
 
 pub(super) async fn show(call: HttpRequest) -> Answer {
     let name = call.database()?;
@@ -16,7 +17,7 @@ pub(super) async fn show(call: HttpRequest) -> Answer {
         call.member().confirm_by_quorum().await?;
         let database = call.member().open_existing(&name).await?;
         let level = lease_reads::level_of(call.member(), &database).map_err(Failure::from)?;
-        Ok(json(&json!({ "level": level.name() })))
+        Ok(json(&DefaultLevel { level: level.name().to_owned() }))
     })
     .await
 }

@@ -5,8 +5,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use serde_json::json;
-
 use crate::access::Need;
 use crate::member::gate_commits::Proof;
 use crate::member::origins;
@@ -14,11 +12,10 @@ use crate::server::admin::databases::Page;
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::{DatabaseName, Permission, limits};
+use quire_cli::api::answers::{Caller, CallerPage, DatabasePage, Databases, Listed};
 use quire_store::pages::{Point, Store};
 
 const LIMIT_DEFAULT: usize = 1000;
-
-type Listed = Vec<(DatabaseName, Arc<Store>)>;
 
 /// Returns the page that the URL asks for, if any.
 fn page_of(call: &HttpRequest) -> Result<Option<Page>, Problem> {
@@ -43,8 +40,8 @@ fn page_of(call: &HttpRequest) -> Result<Option<Page>, Problem> {
 }
 
 /// Returns the value of `after` for the next page, unless this page is known to be the last.
-fn next<'a>(page: &Page, listed: &'a Listed) -> Option<&'a str> {
-    listed.last().filter(|_| listed.len() == page.limit).map(|(name, _)| name.as_str())
+fn next(page: &Page, listed: &[(DatabaseName, Arc<Store>)]) -> Option<String> {
+    listed.last().filter(|_| listed.len() == page.limit).map(|(name, _)| name.to_string())
 }
 
 pub(super) async fn databases(call: HttpRequest) -> Answer {
@@ -54,35 +51,29 @@ pub(super) async fn databases(call: HttpRequest) -> Answer {
         let member = call.member();
         member.confirm_by_quorum().await?;
         let listed = page.as_ref().unwrap_or(&Page::ALL).read(&call.client);
-        let names: Vec<_> = listed.iter().map(|(name, _)| name.as_str()).collect();
-        let Some(page) = &page else { return Ok(json(&json!({ "databases": names }))) };
+        let databases = listed.iter().map(|(name, _)| name.to_string()).collect();
+        let Some(page) = &page else { return Ok(json(&Databases { databases })) };
 
         let ids: Vec<_> = listed.iter().map(|(_, store)| store.id()).collect();
         let imports = origins::of_ids(member, &ids).await?;
         let points: Vec<_> = listed.iter().map(|(_, store)| store.applied()).collect();
         let proof = Proof::read(member).await?;
-        let describe = |((name, store), point): (&(DatabaseName, Arc<Store>), Point)| {
-            json!({
-                "name": name.as_str(),
-                "id": store.id(),
-                "version": point.version,
-                "pages": point.page_count,
-                "bytes": u64::from(point.page_count) * store.page_size() as u64,
-                "import": imports.get(&store.id()),
-                "is_unwritten": proof.covers(store.id(), point.version),
-            })
+        let describe = |((name, store), point): (&(DatabaseName, Arc<Store>), Point)| Listed {
+            name: name.to_string(),
+            id: store.id(),
+            version: point.version,
+            pages: point.page_count.into(),
+            bytes: u64::from(point.page_count) * store.page_size() as u64,
+            import: imports.get(&store.id()).cloned(),
+            is_unwritten: proof.covers(store.id(), point.version),
         };
         // The number would tell a tenant how many others there are.
         let room = call.client.has(Need::ADMIN).then(|| {
             let limit = member.config().limits.databases as usize;
             limit.saturating_sub(member.catalog().count_visible())
         });
-        Ok(json(&json!({
-            "databases": names,
-            "details": listed.iter().zip(points).map(describe).collect::<Vec<_>>(),
-            "next": next(page, &listed),
-            "room": room,
-        })))
+        let details = listed.iter().zip(points).map(describe).collect();
+        Ok(json(&DatabasePage { databases, details, next: next(page, &listed), room }))
     })
     .await
 }
@@ -99,16 +90,15 @@ pub(super) async fn caller(call: HttpRequest) -> Answer {
     let mut roles = BTreeMap::new();
     for (name, _) in &listed {
         if let Ok(role) = rules.check(caller, Need::On(name.as_str(), Permission::Read)) {
-            roles.insert(name.as_str(), role.name());
+            roles.insert(name.to_string(), role.name().to_owned());
         }
     }
     let is_admin = call.client.has(Need::ADMIN);
-    let mut answer = json!({ "user": rules.name_of(caller), "is_admin": is_admin, "roles": roles });
-    if let Some(page) = &page {
-        answer["next"] = next(page, &listed).into();
+    let page = page.map(|page| {
         // Only a role on a set, or on all databases, reaches the name that is its prefix.
         let prefix = if page.prefix.is_empty() { "*" } else { &page.prefix };
-        answer["reads_all"] = call.client.has(Need::On(prefix, Permission::Read)).into();
-    }
-    Ok(json(&answer))
+        let reads_all = call.client.has(Need::On(prefix, Permission::Read));
+        CallerPage { next: next(&page, &listed), reads_all }
+    });
+    Ok(json(&Caller { user: rules.name_of(caller).map(str::to_owned), is_admin, roles, page }))
 }

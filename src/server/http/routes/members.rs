@@ -48,7 +48,6 @@ async fn facts_of(call: &HttpRequest, id: NodeId) -> Facts {
         return Facts { id, version: None, disk_free_bytes: None };
     }
 
-    // Earlier releases have these routes too, so the versions show during an upgrade.
     let both =
         async { tokio::join!(call.ask_member(id, "/version"), call.ask_member(id, "/cluster")) };
     let (versions, cluster) = timeout(ANSWER_MAX, both).await.unwrap_or_default();

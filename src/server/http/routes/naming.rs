@@ -1,7 +1,6 @@
 //! `/cluster/name` and `/cluster/predecessors`: what a restore tells this cluster from others by.
 
 use serde::Deserialize;
-use serde_json::json;
 
 use super::admin::act;
 use crate::access::Need;
@@ -12,27 +11,28 @@ use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_backup::history::Predecessor;
 use quire_backup::owner::cluster_name;
+use quire_cli::api::answers::Identity;
 
 pub(super) async fn describe(call: HttpRequest) -> Answer {
     call.client.require(Need::AnyRole).await?;
     let member = call.member();
     call.at_leader(|| async {
         member.confirm_by_quorum().await?;
-        let cluster = cluster_name(member.network().cluster());
+        let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let name = naming::name(member).await?;
         let provenance = match call.option("database_id").and_then(|id| id.parse().ok()) {
             Some(id) => Some(Provenance::of(member, id).await?),
             None => None,
         };
-        Ok(json(&json!({
-            "cluster": cluster,
-            "name": name,
-            "recovered_from": naming::recovered_from(member).await?,
-            "restored_from": naming::predecessors(member).await?,
-            "is_imported": provenance.as_ref().map(Provenance::is_imported),
-            "lineage": provenance.and_then(|it| it.lineage),
-            "has_revoked": naming::has_revoked(member).await?,
-        })))
+        Ok(json(&Identity {
+            cluster,
+            name,
+            recovered_from: naming::recovered_from(member).await?,
+            restored_from: naming::predecessors(member).await?,
+            is_imported: provenance.as_ref().map(Provenance::is_imported),
+            lineage: provenance.and_then(|it| it.lineage),
+            has_revoked: naming::has_revoked(member).await?,
+        }))
     })
     .await
 }

@@ -1,9 +1,7 @@
 //! `/db/NAME/settings`: all settings of a database. Each has its own route for changes.
 
-use serde_json::json;
-
 use crate::access::Need;
-use crate::member::database_settings::DatabaseSettings;
+use crate::member::database_settings;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
@@ -11,8 +9,6 @@ use quire_base::Permission;
 pub(super) async fn show(call: HttpRequest) -> Answer {
     let name = call.database()?;
     call.client.require(Need::On(name.as_str(), Permission::Read)).await?;
-    call.at_leader(|| async {
-        Ok(json(&json!(DatabaseSettings::read(call.member(), &name).await?)))
-    })
-    .await
+    call.at_leader(|| async { Ok(json(&database_settings::read(call.member(), &name).await?)) })
+        .await
 }

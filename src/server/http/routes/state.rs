@@ -24,6 +24,7 @@ use crate::server::http::relay::forward;
 use crate::server::http::request::{Arrival, HttpRequest};
 use crate::server::net::accepted::Origin;
 use quire_base::{DatabaseName, NodeId, Permission, ReadLevel, address};
+use quire_cli::api::answers::{self, ClusterState, RoleTargets, SlowStatements};
 use quire_client::wire::CLUSTER_HEADER;
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -131,7 +132,7 @@ pub(super) async fn cluster(call: HttpRequest) -> Answer {
     here_or_at_leader(&call, || async { Ok(json(&describe_cluster(&call.client))) }).await
 }
 
-fn describe_cluster(client: &Client) -> serde_json::Value {
+fn describe_cluster(client: &Client) -> ClusterState {
     let context = &*client.context;
     let sees_all = client.has(Need::On(ALL, Permission::Read));
     let concerns = context.member.concerns();
@@ -140,38 +141,41 @@ fn describe_cluster(client: &Client) -> serde_json::Value {
     let (status, leads) = (context.member.status(), context.member.leading_term().is_ok());
     let silences = context.member.core().silences();
     let member = |it: &crate::member::diagnosis::MemberStatus| {
-        let (address, role) = (address::for_clients(&it.address), it.role.to_string());
         let silence = silences.iter().find(|(id, _)| leads && **id == it.id).and_then(|it| *it.1);
-        json!({
-            "id": it.id, "address": address, "role": role, "lag_entries": it.behind,
-            "answered_seconds": silence.map(|silence| silence.as_secs_f64()),
-        })
+        answers::Member {
+            id: it.id,
+            address: address::for_clients(&it.address).to_owned(),
+            role: it.role.to_string(),
+            lag_entries: it.behind,
+            answered_seconds: silence.map(|silence| silence.as_secs_f64()),
+        }
     };
-    let roles = &context.member.options().roles;
+    let roles = &context.member.config().roles;
     let secret = context.tls.as_ref().and_then(|tls| tls.secret());
-    json!({
-        "node": context.member.id(),
-        "cluster": quire_backup::owner::cluster_name(context.member.network().cluster()),
-        "disk_free_bytes": context.member.catalog().room().beyond_bytes(),
-        "term": status.term,
-        "leader": known_leader(&context.member),
-        "members": status.members.iter().map(member).collect::<Vec<_>>(),
-        "trouble": why_not_ready(context).or(status.wrong.clone()),
-        "warnings": warnings,
-        "unreachable": concerns.text(Concern::Members),
-        "roles": {
-            "automatic": roles.automatic,
-            "voters": roles.targets.voters,
-            "standbys": roles.targets.standbys,
+    ClusterState {
+        node: context.member.id(),
+        cluster: quire_backup::owner::cluster_name(context.member.network().cluster()),
+        term: status.term,
+        leader: known_leader(&context.member),
+        members: status.members.iter().map(member).collect(),
+        trouble: why_not_ready(context).or(status.wrong.clone()),
+        warnings,
+        unreachable: concerns.text(Concern::Members),
+        roles: RoleTargets {
+            automatic: roles.automatic,
+            voters: roles.voters as usize,
+            standbys: roles.standbys as usize,
         },
-        "access": if context.access.rules().is_open() { "open" } else { "users" },
-        "authorities": secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
-    })
+        access: context.access.rules().access(),
+        authorities: secret.map(|secret| secret.fingerprints()).unwrap_or_default(),
+        disk_free_bytes: context.member.catalog().room().beyond_bytes(),
+    }
 }
 
 pub(super) async fn slow(call: HttpRequest) -> Answer {
     call.client.require(Need::ADMIN).await?;
-    let here = || async { Ok(json(&json!({ "statements": call.context().sessions.slow() }))) };
+    let here =
+        || async { Ok(json(&SlowStatements { statements: call.context().sessions.slow() })) };
     here_or_at_leader(&call, here).await
 }
 
@@ -272,7 +276,7 @@ fn set_archives(client: &Client) {
     for archive in &archives {
         let label = label_of(client, &archive.database);
         let lag = lags.entry(label).or_default();
-        *lag = lag.max(archive.unexpected_lag_seconds());
+        *lag = lag.max(history::status::unexpected_lag_seconds(archive));
         *gaps.entry(label).or_default() += archive.gaps.len() as f64;
     }
     set_all(&member.metrics().archive_lag_seconds, "database", lags);

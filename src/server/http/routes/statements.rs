@@ -8,6 +8,7 @@ use crate::server::admin::Operation;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
+use quire_cli::api::answers::Statements;
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
     let name = call.database()?;
@@ -16,7 +17,7 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
         let store = call.member().catalog().by_name(&name);
         let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
         let statements = call.context().sessions.statistics.list(store.id());
-        Ok(json(&json!({ "node": call.member().id(), "statements": statements })))
+        Ok(json(&Statements { node: call.member().id(), statements }))
     };
     if call.is_local() { here().await } else { call.at_leader(here).await }
 }

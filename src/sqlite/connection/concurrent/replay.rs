@@ -17,7 +17,7 @@ use quire_store::pages::Snapshot;
 use super::answer_hash::{AnswerHasher, Outcome, is_stop};
 use super::targets::Standing;
 use super::transcript::{Step, Transcript};
-use crate::sqlite::connection::{Cancel, Connection, SqlError, note_blocking};
+use crate::sqlite::connection::{Budget, Cancel, Connection, SqlError, note_blocking};
 use crate::sqlite::inputs::ReplayTime;
 use crate::sqlite::link::schema_cookie;
 
@@ -63,31 +63,25 @@ impl Connection {
     ///
     /// A concurrent transaction must hold the write slot. Afterwards it is a plain one without a
     /// transcript, or it is rolled back. A plain transaction stays at its snapshot if this fails.
+    ///
+    /// Beyond a short budget, the caller must replay again, because the private writes are gone.
     pub(crate) fn replay(
         &self,
         writers: OtherWriters,
+        budget: Budget,
         cancel: &Cancel,
     ) -> Result<Replayed, SqlError> {
-        let replayed = self.stop.watch(cancel, || self.replay_transcript(writers));
+        let replayed = self.within(budget, cancel, || self.replay_transcript(writers));
+        if replayed.as_ref().is_err_and(SqlError::is_over_budget) {
+            return replayed;
+        }
         self.after_replay();
 
-        match self.within_time(replayed) {
+        match replayed {
             // A value that is too large only at head has changed since the first run.
             Err(error) if error.primary() == ffi::SQLITE_TOOBIG => Ok(Replayed::Conflict),
             replayed => replayed,
         }
-    }
-
-    /// Like [`Connection::replay`], but returns `None` if the replay takes too many steps. The
-    /// caller must then call [`Connection::replay`], because the private writes are gone already.
-    pub(crate) fn try_short_replay(
-        &self,
-        writers: OtherWriters,
-        cancel: &Cancel,
-    ) -> Option<Result<Replayed, SqlError>> {
-        let replayed = self.within_budget(cancel, || self.replay_transcript(writers))?;
-        self.after_replay();
-        Some(replayed)
     }
 
     fn replay_transcript(&self, writers: OtherWriters) -> Result<Replayed, SqlError> {

@@ -32,7 +32,6 @@ pub(super) fn last_lines<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
 
 impl Line {
     /// Returns the id of the database.
-    #[doc(hidden)]
     pub fn id(&self) -> DatabaseId {
         self.name.split('-').nth(1).and_then(|id| id.parse().ok()).unwrap_or(0)
     }
@@ -55,7 +54,6 @@ impl Line {
     }
 
     /// Returns the time at which it ends. If a clock was set back, its files have later times.
-    #[doc(hidden)]
     pub fn end_ms(&self) -> u64 {
         let end = self.end.filter(|end| end.version == self.last_version());
         end.map_or_else(|| self.latest_ms(), |end| end.time.ms)
@@ -87,20 +85,17 @@ impl Line {
     }
 
     /// True when its last version is known to have this digest.
-    #[doc(hidden)]
     pub fn ends_with(&self, digest: u128) -> bool {
         self.digest_of(self.last_version()) == Some(digest)
     }
 
     /// True when its cluster encrypted the file that it wrote last.
-    #[doc(hidden)]
     pub fn is_encrypted(&self) -> bool {
         let newest = self.tip.as_ref().or(self.pieces.last().map(|it| &it.file));
         newest.is_some_and(|it| it.name.is_encrypted)
     }
 
     /// True when the database has several histories, of which none has replaced the others.
-    #[doc(hidden)]
     pub fn is_fork(&self) -> bool {
         self.is_forked && self.replaced_by.is_none()
     }
@@ -109,7 +104,6 @@ impl Line {
         self.facts.as_ref()?.database(self.id())
     }
 
-    #[doc(hidden)]
     pub fn origin(&self) -> Option<Origin> {
         self.known()?.origin
     }
@@ -121,26 +115,22 @@ impl Line {
     }
 
     /// Returns the first database that this one continues, which may be itself, as `CLUSTER-ID`.
-    #[doc(hidden)]
     pub fn lineage(&self) -> String {
         let restored = self.known().and_then(|it| it.lineage.clone());
         restored.unwrap_or_else(|| format!("{}-{}", self.cluster(), self.id()))
     }
 
     /// Returns the digest of `version`, if that is the last one and the survey has read it.
-    #[doc(hidden)]
     pub fn digest_of(&self, version: u64) -> Option<u128> {
         self.end.filter(|end| end.version == version).map(|end| end.digest)
     }
 
     /// True when the place has the facts of its cluster.
-    #[doc(hidden)]
     pub fn has_facts(&self) -> bool {
         self.facts.is_some()
     }
 
     /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
-    #[doc(hidden)]
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let in_files = self.pieces.iter().map(|it| &it.file.name.database);
         let listed =
@@ -149,14 +139,12 @@ impl Line {
     }
 
     /// Returns the id of the database that has `name`, by the last list of its cluster.
-    #[doc(hidden)]
     pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
         let mut all = self.facts.as_ref()?.databases.iter();
         all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
     }
 
     /// If this database began empty after another of its name was dropped, returns the drop's time.
-    #[doc(hidden)]
     pub fn earlier_drop_ms(&self) -> Option<u64> {
         let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
         let mut all = self.facts.as_ref()?.databases.iter();
@@ -164,13 +152,11 @@ impl Line {
     }
 
     /// True when its cluster has noted that the database is no longer archived at this place.
-    #[doc(hidden)]
     pub fn is_off(&self) -> bool {
         self.known().is_some() && self.noted_version().is_none()
     }
 
     /// True when the database was dropped, and the leader's log no longer had all entries before that.
-    #[doc(hidden)]
     pub fn has_gap_before_drop(&self) -> bool {
         self.is_dropped() && self.end.is_some_and(|end| !end.time.is_known)
     }
@@ -202,7 +188,6 @@ impl Line {
     }
 
     /// Returns why the end of this line is known not to be the last state of its database.
-    #[doc(hidden)]
     pub fn why_stale(&self) -> Option<String> {
         let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
         if self.has_gap_before_drop() {
@@ -230,7 +215,6 @@ impl Line {
     }
 
     /// True when its cluster was recovered from `cluster`.
-    #[doc(hidden)]
     pub fn descends_from(&self, cluster: &str) -> bool {
         self.facts.as_ref().is_some_and(|facts| facts.descends_from(cluster))
     }
@@ -304,7 +288,6 @@ impl Line {
     }
 
     /// Says what tells this line from others.
-    #[doc(hidden)]
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
             (Link::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",

@@ -195,18 +195,9 @@ fn by_database<'a>(lines: &[&'a Line], asked: &[&Line]) -> BTreeMap<DatabaseId, 
     databases
 }
 
-/// Plans the restore of a whole cluster.
+/// Plans the restore of the databases that have had a name which `is_wanted`. Others may be listed
+/// as missing, but nothing is asked about them.
 pub async fn plan<'a>(
-    survey: &'a Survey,
-    scope: &Scope<'_>,
-    keys: &Identities,
-) -> Result<Plan<'a>> {
-    plan_some(survey, scope, keys, |_| true).await
-}
-
-/// Like [`plan`], for the databases that have had a name which `is_wanted`. Others may be listed as
-/// missing, but nothing is asked about them.
-pub async fn plan_some<'a>(
     survey: &'a Survey,
     scope: &Scope<'_>,
     keys: &Identities,

@@ -66,7 +66,6 @@ impl<'a> Choice<'a> {
     }
 
     /// True when it is the end of its line, and the database may have had later commits.
-    #[doc(hidden)]
     pub fn is_open_end(&self) -> bool {
         self.file.is_none() && self.line.replaced_by.is_none()
     }

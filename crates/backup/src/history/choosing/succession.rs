@@ -225,13 +225,11 @@ impl Survey {
 
 impl Line {
     /// Returns the time from which `cluster` has stood in the place of this line's, if it does.
-    #[doc(hidden)]
     pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
         let succession = self.succession.as_ref()?;
         succession.clusters.contains(cluster).then_some(succession.since_ms)
     }
 
-    #[doc(hidden)]
     pub fn count_successors(&self) -> usize {
         self.succession.as_ref().map_or(0, |it| it.clusters.len())
     }

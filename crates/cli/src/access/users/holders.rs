@@ -9,9 +9,8 @@ use serde::{Deserialize, Serialize};
 use quire_base::DatabaseSet;
 
 use super::accounts::Accounts;
-use crate::api::answers::Listed;
+use crate::api::answers::{Identity, Listed};
 use crate::api::{Api, unless_refused};
-use crate::backup::identity::Identity;
 use crate::data::sets;
 
 #[derive(Serialize, Deserialize)]

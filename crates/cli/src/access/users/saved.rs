@@ -19,6 +19,7 @@ use super::accounts::Accounts;
 use super::holders::Holders;
 use super::warn;
 use crate::api::Api;
+use crate::api::answers::{Access, Users};
 use crate::backup::keys::write_new;
 use crate::credentials;
 use crate::data::database::explain;
@@ -88,17 +89,13 @@ fn client(api: &Api) -> Result<Client> {
     Ok(Client::new(api.addresses.clone(), credentials::apply(options))?)
 }
 
-async fn recipients(api: &Api) -> Result<Vec<String>> {
-    Ok(serde_json::from_value(api.get("/encryption").await?["recipients"].take())?)
-}
-
 pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     let name = path.display();
     let is_piped = path == piped::NAME;
     // An export of a new cluster must not replace the only copy of the old users.
     ensure!(is_piped || path.symlink_metadata().is_err(), "{name} exists: name another file");
     let accounts = api.get("/accounts").await?;
-    let recipients = recipients(api).await?;
+    let recipients = api.recipients().await?;
     let holders = Holders::read(api, &Accounts::deserialize(&accounts)?).await?;
     let format = if holders.is_some() { FORMAT } else { 1 + u32::from(!recipients.is_empty()) };
     let mut saved = Saved { format, accounts, schedules: Vec::new(), recipients, holders };
@@ -129,7 +126,7 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
         Box::new(std::fs::File::open(path)?)
     };
     input.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
-    let bytes = quire_text::decode(&bytes)?.into_bytes();
+    let bytes = quire_base::text::decode(&bytes)?.into_bytes();
     let wrong = |error| anyhow!("it is damaged, or no file of `quire user export` ({error})");
     let Format { format } = serde_json::from_slice(&bytes).map_err(wrong)?;
     ensure!(format <= FORMAT, "it has format {format}, of a newer version of quire");
@@ -169,7 +166,7 @@ async fn apply(api: &Api, saved: Saved, wish: Wish) -> Result<()> {
     let Saved { mut accounts, schedules, recipients: keys, holders, .. } = saved;
     let with_schedules = wish.with_schedules;
     // Fails early for a caller that is no admin.
-    let was_open = api.get("/users").await?["access"] == "open";
+    let was_open = api.get_as::<Users>("/users").await?.access == Access::Open;
 
     let withheld = match holders.as_ref().filter(|_| !wish.keeps_tokens) {
         Some(holders) => withhold_grants(api, &mut accounts, holders).await?,
@@ -177,7 +174,7 @@ async fn apply(api: &Api, saved: Saved, wish: Wish) -> Result<()> {
     };
 
     // A schedule makes its first backup at once, and that must not be a plain one.
-    if with_schedules && !keys.is_empty() && recipients(api).await?.is_empty() {
+    if with_schedules && !keys.is_empty() && api.recipients().await?.is_empty() {
         let set =
             api.call(Method::PUT, "/encryption", serde_json::json!({ "recipients": keys })).await;
         set.context("nothing was imported, because the encryption of backups cannot be set")?;

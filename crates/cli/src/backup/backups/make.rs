@@ -21,8 +21,7 @@ use quire_client::{Client, Digest, DriverError, Dump};
 use quire_store::pages::PAGE_SIZE;
 
 use super::{BackupArgs, names_file};
-use crate::backup::identity::Identity;
-use crate::backup::statuses::Archives;
+use crate::api::answers::{Archives, Caller, ClusterState, Encryption, Identity};
 use crate::data::database::{explain, look_up};
 use crate::data::sets::{self, Round};
 use crate::piped::{self, Spool};
@@ -86,9 +85,9 @@ pub(super) async fn run(
     // Only the leader answers this, and a backup from one member must work without a leader.
     let named = match args.at {
         Some(_) => None,
-        None => look_up(&client, None, "/cluster/name").await.ok(),
+        None => look_up::<Identity>(&client, None, "/cluster/name").await.ok(),
     };
-    let given_name = named.and_then(|it| Some(it["name"].as_str()?.to_owned()));
+    let given_name = named.and_then(|it| it.name);
     let cluster = OnceCell::new();
     let shows_progress = set.is_none();
     let copied = RefCell::default();
@@ -121,8 +120,7 @@ pub(super) async fn run(
 /// Returns the public keys for which the cluster encrypts.
 async fn cluster_keys(client: &Client, at: Option<&str>) -> Result<Recipients> {
     let path = if at.is_some() { "/encryption?local" } else { "/encryption" };
-    let keys = look_up(client, at, path).await?["recipients"].take();
-    Recipients::parse(&serde_json::from_value::<Vec<String>>(keys)?)
+    Recipients::parse(&look_up::<Encryption>(client, at, path).await?.recipients)
 }
 
 /// True when the last backup of one of these databases is encrypted.
@@ -246,8 +244,7 @@ impl Copier<'_> {
         if args.at.is_none() {
             // Without an answer, a restore only asks more often which backup is meant.
             let path = format!("/cluster/name?database_id={}", digest.database);
-            let answer = look_up(client, None, &path).await.unwrap_or_default();
-            let identity: Identity = serde_json::from_value(answer).unwrap_or_default();
+            let identity: Identity = look_up(client, None, &path).await.unwrap_or_default();
             header.is_imported = identity.is_imported == Some(true);
             header.lineage = identity.lineage;
             header.restored_from = identity.restored_from;
@@ -290,7 +287,8 @@ impl Copier<'_> {
 
         // A caller who sees only some of the databases would declare the others dropped.
         let path = format!("/caller?prefix={}&limit=1", set.prefix());
-        if look_up(&self.client, self.args.at.as_deref(), &path).await?["reads_all"] != true {
+        let caller: Caller = look_up(&self.client, self.args.at.as_deref(), &path).await?;
+        if !caller.page.is_some_and(|page| page.reads_all) {
             return Ok(());
         }
 
@@ -339,9 +337,9 @@ impl Copier<'_> {
 
     /// Returns the name that the cluster has in its backups.
     async fn cluster_name(&self) -> Result<String> {
-        let state = look_up(&self.client, self.args.at.as_deref(), "/cluster").await?;
-        let name = state["cluster"].as_str().map(str::to_owned);
-        name.context("the node runs an earlier version of quire")
+        let state: ClusterState =
+            look_up(&self.client, self.args.at.as_deref(), "/cluster").await?;
+        state.cluster.context("the node belongs to no cluster yet")
     }
 
     /// Applies `--keep` to the backups before `newest`.

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value as Json, json};
 
+use crate::api::answers::Archives;
 use crate::output::table::{Mode, Output};
 use crate::scratch;
 use quire_backup::encryption::Identities;
@@ -17,7 +18,6 @@ use quire_client::Value;
 use super::past::lines_at;
 use crate::api::{Api, Unanswered};
 use crate::backup::keys::IdentityArgs;
-use crate::backup::statuses::Archives;
 use crate::data::database::ClusterArgs;
 use crate::process::{note, unless_interrupted};
 
@@ -79,15 +79,12 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     // The leader never gets a private key, and must not spend long on a replay.
     let replays_here = *full || !keys.is_empty();
     let option = if replays_here { "" } else { "?details" };
-    let mut report: Report = serde_json::from_value(api.get(&format!("{path}{option}")).await?)?;
+    let mut report: Report = api.get_as(&format!("{path}{option}")).await?;
 
     if let Err(error) = flushed {
         report.note(format!("the newest commits may be missing: {error}"));
     }
-    if report.commits.iter().any(|it| it.line.is_empty()) {
-        let why = "the leader runs an earlier version of quire, so name the archive's place";
-        report.note(format!("SQL and tables are not shown: {why}"));
-    } else if replays_here {
+    if replays_here {
         match read_lines(&api, database).await {
             Ok(lines) => add_details(&mut report, &lines, &keys, bytes_max).await,
             Err(error) => report.note(format!("SQL and tables are not shown: {error:#}")),

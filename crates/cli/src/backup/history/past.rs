@@ -13,8 +13,8 @@ use hyper::Method;
 use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags};
-use serde::Deserialize;
 
+use crate::api::answers::{Archives, ClusterState, Flushed, Identity};
 use crate::output::table::Output;
 use crate::scratch;
 use quire_backup::Place;
@@ -58,18 +58,9 @@ pub struct PastArgs {
     pub identity: IdentityArgs,
 }
 
-/// What a running cluster has answered to the request to complete an archive.
-#[derive(Deserialize)]
-pub(super) struct Flushed {
-    pub destinations: Vec<String>,
-    pub cluster: String,
-    /// The ids of the databases with that name. A leader before 0.17 does not tell them.
-    pub databases: Option<Vec<DatabaseId>>,
-}
-
 /// Reads the lines of one name. `ids` are those that have it in a running cluster, and `None` if
 /// that cluster may have renamed a database just now, and does not tell which.
-pub(super) async fn survey_one(
+async fn survey_one(
     place: &Place,
     name: &DatabaseName,
     ids: Option<&[DatabaseId]>,
@@ -109,15 +100,13 @@ struct State {
 impl State {
     /// Returns `None` if the cluster has no such archive, or does not tell this caller.
     async fn get(api: &Api, database: &DatabaseName) -> Option<State> {
-        let answer = api.get(&format!("/archives?database={database}")).await.ok()?;
-        let all = answer["archives"].as_array()?.iter();
-        let own: Vec<_> = all.filter(|it| it["database"] == database.as_str()).collect();
+        let mut own = Archives::get(api, Some(database.as_str())).await.ok()?.archives;
+        own.retain(|it| it.database == database.as_str());
 
-        let mut destinations: Vec<String> =
-            own.iter().filter_map(|it| Some(it["destination"].as_str()?.to_owned())).collect();
+        let mut destinations: Vec<String> = own.iter().map(|it| it.destination.clone()).collect();
         destinations.dedup();
-        let is_current = own.iter().all(|it| it["lag_seconds"] == 0.0);
-        let error = own.iter().find_map(|it| Some(it["error"].as_str()?.to_owned()));
+        let is_current = own.iter().all(|it| it.lag_seconds == 0.0);
+        let error = own.iter().find_map(|it| it.error.clone());
         (!own.is_empty()).then_some(State { destinations, is_current, error })
     }
 
@@ -140,7 +129,7 @@ impl Source {
     async fn find(api: &Api, database: &DatabaseName, place: Option<&str>) -> Result<Source> {
         let path = format!("/db/{database}/archive");
         let flushed = api.call_as(Method::POST, &path, serde_json::Value::Null).await;
-        let mut ids = Some(Vec::new());
+        let mut ids = Vec::new();
         let (texts, cluster, is_complete) = match (place, flushed) {
             (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
             (Some(place), Ok(Flushed { destinations, cluster, databases })) => {
@@ -163,7 +152,7 @@ impl Source {
         for text in texts {
             places.push(Place::parse(&text).await?);
         }
-        Ok(Source { places, ids, cluster, is_complete, is_behind: false })
+        Ok(Source { places, ids: Some(ids), cluster, is_complete, is_behind: false })
     }
 
     /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
@@ -191,7 +180,7 @@ impl Source {
                 }
             }
         }
-        let cluster = api.get("/cluster").await?["cluster"].as_str().map(str::to_owned);
+        let cluster = api.get_as::<ClusterState>("/cluster").await?.cluster;
         let is_behind = !state.is_current;
         let source = Source { places, ids: None, cluster, is_complete: false, is_behind };
         Ok((source, Some(state)))
@@ -300,14 +289,14 @@ async fn lines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Li
 /// For `quire history` without a place, which shows only the lines of the running cluster: names
 /// those of other clusters, such as the one that it was recovered from.
 pub(crate) async fn note_other_clusters(api: &Api, database: &DatabaseName) {
-    let Ok(own) = api.get("/cluster/name").await else { return };
+    let Ok(own) = Identity::read(api).await else { return };
     let Some(state) = State::get(api, database).await else { return };
     for destination in &state.destinations {
         let mut others = lines_if_readable(destination, database).await;
-        others.retain(|line| own["cluster"] != line.cluster());
+        others.retain(|line| own.cluster != line.cluster());
         note_passed(others.iter());
 
-        let ancestor = own["recovered_from"].as_array().and_then(|all| all.last()?.as_str());
+        let ancestor = own.recovered_from.last();
         let command = format!("`quire history {database} {}`", shell_word(destination));
         if let Some(ancestor) = ancestor {
             note(format_args!(

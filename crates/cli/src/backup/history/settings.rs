@@ -22,8 +22,8 @@ use quire_client::Client;
 use crate::access::users::accounts::Accounts;
 use crate::access::users::saved::{self, SavedSchedule};
 use crate::api::Api;
+use crate::api::answers::{Archives, Identity};
 use crate::backup::brief::Brief;
-use crate::backup::identity::Identity;
 use crate::backup::statuses::{route_of, show_keep};
 use crate::data::database::explain;
 use crate::data::sets::some_of;
@@ -106,8 +106,7 @@ impl<'a> Changes<'a> {
         archived: &'a Archived,
         request: Request<'a>,
     ) -> Result<Changes<'a>> {
-        let own_keys: Vec<String> =
-            serde_json::from_value(api.get("/encryption").await?["recipients"].take())?;
+        let own_keys = api.recipients().await?;
         // An interrupted restore may have set the archived keys already.
         let is_restored = matches!(request.keys, Keys::Known(keys) if *keys == own_keys);
         let mut changes = Changes {
@@ -149,13 +148,13 @@ impl<'a> Changes<'a> {
             && let Some(write_to) = self.request.write_to
         {
             let with_source = [write_to, &[self.request.source.to_owned()]].concat();
-            let present = self.api.get("/archives").await?;
+            let present = Archives::get(self.api, None).await?;
             let places = if is_same_cluster { write_to } else { &with_source };
             self.restore_archives(&present, places, restored, failed).await;
 
             // A schedule that was removed since would delete the backups of the state that is
             // replaced. That also holds for a cluster that an earlier restore has set up.
-            let has_archives = present["archives"].as_array().is_some_and(|all| !all.is_empty());
+            let has_archives = !present.archives.is_empty();
             let goes_back = is_same_cluster || (self.request.replaces && has_archives);
             let places = if goes_back { write_to } else { &with_source };
             self.restore_schedules(places, restored, failed).await?;
@@ -270,14 +269,14 @@ impl<'a> Changes<'a> {
     /// `answer` is the running cluster's list of its archives.
     async fn restore_archives(
         &mut self,
-        answer: &Json,
+        answer: &Archives,
         places: &[String],
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) {
-        let present: Vec<&Json> = answer["archives"].as_array().into_iter().flatten().collect();
+        let present = &answer.archives;
         let archived = self.archived;
-        let has_rules = answer["rules"].as_array().is_some_and(|all| !all.is_empty());
+        let has_rules = !answer.rules.is_empty();
         // The databases of these rules need no word of their own.
         let mut settled_sets = BTreeSet::new();
         for rule in &archived.rules {
@@ -297,8 +296,7 @@ impl<'a> Changes<'a> {
 
         // An earlier `--keep` could be shorter than that of an archive which is on, and would
         // remove history.
-        let present_names: BTreeSet<&str> =
-            present.iter().filter_map(|it| it["database"].as_str()).collect();
+        let present_names: BTreeSet<&str> = present.iter().map(|it| it.database.as_str()).collect();
         let needs_own =
             |name: &str, it: &Archive| !present_names.contains(name) && !is_by_rule(name, it);
 

@@ -13,7 +13,8 @@ use serde_json::{Value as Json, json};
 use quire_base::{DatabaseName, DatabaseSet};
 
 use crate::api::Api;
-use crate::backup::statuses::{Archives, SYSTEM, Status, route_of, show_keep};
+use crate::api::answers::{ArchiveChange, ArchiveStatus, Archives};
+use crate::backup::statuses::{SYSTEM, route_of, show_keep};
 use crate::data::sets::{Which, progress_bar, some_of};
 use crate::process::{note, say, unless_interrupted};
 
@@ -49,8 +50,8 @@ fn in_words(seconds: u64) -> String {
     quire_config::duration::in_words(Duration::from_secs(seconds))
 }
 
-fn warn(answer: &Json) {
-    if let Some(warning) = answer["warning"].as_str() {
+fn warn(answer: &ArchiveChange) {
+    if let Some(warning) = &answer.warning {
         note(format_args!("warning: {warning}"));
     }
 }
@@ -85,11 +86,8 @@ pub(super) async fn turn_on(
     is_confirmed: bool,
 ) -> Result<()> {
     let keep_seconds = keep.map(|it| it.as_secs());
-    let mut body = json!({ "destination": place, "keep_seconds": keep_seconds });
-    // An earlier leader refuses a key that it does not know.
-    if let Some(every) = every {
-        body["every_seconds"] = every.as_secs().into();
-    }
+    let every_seconds = every.map(|it| it.as_secs());
+    let mut body = json!({ "destination": place, "keep_seconds": keep_seconds, "every_seconds": every_seconds });
     match which {
         Which::Set(set) => {
             for pattern in except {
@@ -100,10 +98,11 @@ pub(super) async fn turn_on(
         Which::One(_) => ensure!(except.is_empty(), "--except needs --all, or a set"),
     }
     let route = which.route();
-    let mut answer = api.call(Method::PUT, &format!("{route}?keep_history"), body.clone()).await?;
+    let mut answer: ArchiveChange =
+        api.call_as(Method::PUT, &format!("{route}?keep_history"), body.clone()).await?;
 
     let mut only_shortens = false;
-    if let Some(kept_seconds) = answer["kept_seconds"].as_u64() {
+    if let Some(kept_seconds) = answer.kept_seconds {
         let what = which.in_words() + if which.name().is_some() { "" } else { " there" };
         let new = keep_seconds.map_or_else(|| "the default of --keep".to_owned(), in_words);
         let old = in_words(kept_seconds);
@@ -117,7 +116,7 @@ pub(super) async fn turn_on(
             Which::One(_) => covered(&before, which).iter().any(|it| it.database != SYSTEM),
             Which::Set(set) => before.rule_of(set).is_some(),
         };
-        answer = api.call(Method::PUT, &route, body).await?;
+        answer = api.call_as(Method::PUT, &route, body).await?;
     }
     warn(&answer);
 
@@ -137,7 +136,8 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
     own.retain(|it| it.database != SYSTEM);
 
     for pattern in except {
-        let fits = |it: &&Status| DatabaseSet::patterns_of(&it.database).any(|it| it == *pattern);
+        let fits =
+            |it: &&ArchiveStatus| DatabaseSet::patterns_of(&it.database).any(|it| it == *pattern);
         if own.iter().any(fits) {
             note(format_args!("warning: {pattern} keeps its archive: see `quire archive off`"));
         }
@@ -151,8 +151,8 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
     };
     let (seconds, every_seconds) = times.context("the archive was turned off meanwhile")?;
     let mut keep = format!("for {} ({})", show_keep(seconds), in_words(seconds));
-    if let Some(seconds) = every_seconds.filter(|seconds| *seconds > 1) {
-        keep += &format!(", with a file every {}", in_words(seconds));
+    if every_seconds > 1 {
+        keep += &format!(", with a file every {}", in_words(every_seconds));
     }
     let version = own.first().and_then(|it| it.version);
     if let Some(error) = failure {
@@ -175,7 +175,7 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
 
 /// Returns the archive of one database, or those of a set at the place of its rule. That of the
 /// users and settings at their place is among them.
-fn covered<'a>(listed: &'a Archives, which: &Which) -> Vec<&'a Status> {
+fn covered<'a>(listed: &'a Archives, which: &Which) -> Vec<&'a ArchiveStatus> {
     let live = listed.archives.iter().filter(|it| !it.is_dropped);
     // A replaced database has the same name, and is listed first.
     let own = live.clone().rfind(|it| Some(it.database.as_str()) == which.name());
@@ -238,7 +238,7 @@ pub(super) async fn renew(api: &Api, name: &DatabaseName) -> Result<()> {
 }
 
 pub(super) async fn turn_off(api: &Api, which: &Which) -> Result<()> {
-    warn(&api.call(Method::DELETE, &which.route(), Json::Null).await?);
+    warn(&api.call_as(Method::DELETE, &which.route(), Json::Null).await?);
     let pattern = which.in_words();
     let later = match which {
         Which::Set(set) if set.is_all() => {

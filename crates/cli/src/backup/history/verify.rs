@@ -18,12 +18,13 @@ use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use super::absolute;
-use super::past::{self, Flushed};
+use super::past;
 use super::settings::Archived;
-use crate::api::{Api, text};
+use crate::api::Api;
+use crate::api::answers::{ArchiveStatus, Archives, Databases, Flushed};
 use crate::backup::brief::{Brief, lists_each};
 use crate::backup::room::{AT_ONCE, Room};
-use crate::backup::statuses::{Archives, SYSTEM, Status, route_of};
+use crate::backup::statuses::{SYSTEM, route_of};
 use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
 use crate::scratch;
@@ -276,7 +277,7 @@ impl<'a> Check<'a> {
             may_continue: false,
         };
         // Without a plan, a restore asks the operator. That is no fault of the files.
-        let Ok(plan) = history::plan(survey, &scope, self.keys).await else { return };
+        let Ok(plan) = history::plan(survey, &scope, self.keys, |_| true).await else { return };
         for Missing { id, database, why, .. } in &plan.missing {
             let is_own = |line: &&Line| line.cluster() == cluster && line.id() == *id;
             if self.wants(database)
@@ -311,7 +312,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    fn status(&mut self, status: &Status) {
+    fn status(&mut self, status: &ArchiveStatus) {
         if !self.wants(&status.database) {
             return;
         }
@@ -424,7 +425,7 @@ async fn check_backups(
     let mut errors = Vec::new();
     for backup in listing::backups(place, database).await? {
         let _room = room.wait_for(backup.bytes).await?;
-        let read = async { BackupReader::open_with(&backup.file, keys).await?.verify().await };
+        let read = async { BackupReader::open(&backup.file, keys).await?.verify().await };
         // Its schedule may have removed it meanwhile.
         if let Err(error) = read.await
             && backup.file.size().await?.is_some()
@@ -460,7 +461,7 @@ pub(super) async fn one(
     let all = DatabaseSet::all();
     let mut check = Check::new(keys, &all, true);
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
-    let ids = flushed.as_ref().map_or(Some(Vec::new()), |it| it.databases.clone());
+    let ids = flushed.as_ref().map(|it| it.databases.clone()).unwrap_or_default();
     let (places, cluster, is_complete) = match (place, flushed) {
         (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
         (Some(place), Ok(Flushed { destinations, cluster, .. })) => {
@@ -484,7 +485,7 @@ pub(super) async fn one(
     for text in &places {
         check.writes(api, name, text).await;
         let place = Place::parse(text).await?;
-        let survey = past::survey_one(&place, database, ids.as_deref()).await?;
+        let survey = Survey::read_one(&place, name, &ids).await?;
         let survey = survey.require_directories()?;
         check.facts(&survey, name, cluster.as_deref());
         found.extend(survey.lines);
@@ -545,7 +546,7 @@ async fn check_place(
     check: &mut Check<'_>,
 ) -> Result<()> {
     // The archives that the running cluster writes to this place.
-    let mut live: Vec<&Status> = Vec::new();
+    let mut live: Vec<&ArchiveStatus> = Vec::new();
     let mut is_complete = false;
     if let Some(listed) = running {
         let places: Vec<String> = listed.places_of(SYSTEM).map(str::to_owned).collect();
@@ -621,7 +622,7 @@ async fn check_place(
 
 /// True when two copies of the `running` cluster have archived their settings within the kept time.
 /// An idle leader does not know that yet.
-fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &Status) -> bool {
+fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &ArchiveStatus) -> bool {
     let own = survey.lines.iter().filter(|it| Some(it.cluster()) == running);
     let sides = own.filter(|it| it.database() == SYSTEM && it.is_fork());
     let mut ends: Vec<u64> = sides.map(Line::latest_ms).collect();
@@ -630,7 +631,7 @@ fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &Status) -> b
 }
 
 /// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
-async fn complete(api: &Api, live: &[&Status], check: &mut Check<'_>) -> bool {
+async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut Check<'_>) -> bool {
     let flushed = flush(api, &route_of(check.set)).await;
     // The cluster may have found a loss just now. An archive at another place is no fault here.
     let Ok(listed) = Archives::get(api, None).await else { return false };
@@ -647,12 +648,12 @@ async fn warn_of_others(
     api: &Api,
     set: &DatabaseSet,
     archives: &Archives,
-    live: &[&Status],
+    live: &[&ArchiveStatus],
     place: &str,
 ) {
-    let Ok(listed) = api.get("/db").await else { return };
+    let Ok(Databases { databases }) = api.get_as("/db").await else { return };
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
-    let names = listed["databases"].as_array().into_iter().flatten().map(text);
+    let names = databases.iter().map(String::as_str);
     let others: Vec<&str> = names
         .filter(|it| set.contains(it) && !archived.contains(it) && !archives.leaves_out(it))
         .collect();

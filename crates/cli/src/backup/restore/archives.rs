@@ -26,10 +26,11 @@ use super::backups::Lists;
 use super::doubts::{Doubt, Kind};
 use super::running::{read_identity, written_names};
 use super::source::{End, Files, Saved, Source};
+use crate::api::answers::Archives;
 use crate::api::{Api, unless_refused};
 use crate::backup::history::past::{self, list_readings};
 use crate::backup::history::settings::{Archived, is_among};
-use crate::backup::statuses::{Archives, SYSTEM, show_keep};
+use crate::backup::statuses::{SYSTEM, show_keep};
 
 /// Archives that are completed one by one.
 const COMPLETED_ALONE_MAX: usize = 20;
@@ -202,7 +203,7 @@ async fn survey_several(
     let survey = of_copy.as_ref().unwrap_or(&whole);
     let is_needed =
         |name: &str| name == SYSTEM || (request.covers(name) && !existing.contains(name));
-    let plan = history::plan_some(survey, &scope, keys, is_needed).await.map_err(explain)?;
+    let plan = history::plan(survey, &scope, keys, is_needed).await.map_err(explain)?;
 
     let mut source = Source {
         cluster: plan.cluster.clone(),
@@ -281,8 +282,7 @@ async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
     }
     for status in live {
         let name = DatabaseName::stored(&status.database)?;
-        // A leader of 0.15 refuses the name of the users and settings.
-        if !past::complete(api, &name).await && !name.is_hidden() {
+        if !past::complete(api, &name).await {
             return Ok(false);
         }
     }

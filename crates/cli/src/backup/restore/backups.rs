@@ -19,9 +19,9 @@ use quire_base::{DatabaseId, DatabaseName};
 use super::Request;
 use super::doubts::{Doubt, Kind};
 use super::source::{Files, Saved, Source, Unsaved};
+use crate::api::answers::Identity;
 use crate::backup::backups::{LAYOUT, names_file};
 use crate::backup::history::settings::is_among;
-use crate::backup::identity::Identity;
 use crate::backup::room::AT_ONCE;
 use choice::Asked;
 pub(super) use choice::{Candidate, Candidates};
@@ -61,7 +61,7 @@ async fn read_file(
     file: Place,
     keys: &Identities,
 ) -> Result<Source> {
-    let reader = BackupReader::open_with(&file, keys).await?;
+    let reader = BackupReader::open(&file, keys).await?;
     let header @ Header { cluster, cluster_name, database, .. } = reader.header();
     if let Some((asked, of)) = request.args.from_cluster.as_ref().zip(cluster.as_ref()) {
         let is_asked = of == asked || cluster_name.as_ref() == Some(asked);

@@ -58,8 +58,7 @@ pub(super) fn make<'a>(
     plan.doubts.extend(planner.note_access(&plan.steps));
     planner.add_settings(&mut plan);
 
-    // A schema gate may stay closed once its database is replaced. A leader before 0.17 then refuses
-    // to read the erasures of the other databases.
+    // An application starts once its gate opens, and then expects its other databases.
     let gated = planner.running.gated.as_deref();
     plan.steps.sort_by_key(|saved| gated == Some(saved.name.as_str()));
     plan

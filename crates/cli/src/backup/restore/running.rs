@@ -1,25 +1,21 @@
 //! The survey of the cluster that gets the databases.
 //!
-//! *Invariant*: a cluster that does not answer is an error. One that refuses a question, as an
-//! earlier release does, counts as having nothing to tell.
+//! *Invariant*: a cluster that does not answer is an error. One that refuses a question, as for
+//! lack of a role, counts as having nothing to tell.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, anyhow};
 use futures::{StreamExt as _, stream};
-use serde::Deserialize as _;
-use serde_json::Value as Json;
 
 use quire_base::{DatabaseId, DatabaseSet};
 use quire_client::{Client, Database, DriverError};
 
 use super::Request;
 use super::source::Source;
-use crate::api::answers::{DatabasePage, Listed, Users};
+use crate::api::answers::{Access, Archives, DatabasePage, Identity, Listed, Users};
 use crate::api::{Api, unless_refused};
 use crate::backup::history::settings::is_among;
-use crate::backup::identity::Identity;
-use crate::backup::statuses::Archives;
 use crate::data::database::list_one_by_one;
 use crate::data::sets::{self, SetRoles};
 use crate::data::upload::Unchanged;
@@ -84,7 +80,7 @@ pub(super) struct Present {
 
 impl Present {
     fn of(listed: Listed) -> (String, Present) {
-        let Listed { name, id, version, pages, import, is_unwritten } = listed;
+        let Listed { name, id, version, pages, import, is_unwritten, .. } = listed;
         let is_imported = import.is_some();
         let import = import.unwrap_or_default();
         let present = Present {
@@ -222,12 +218,12 @@ impl Running {
     }
 
     async fn read_grants(&mut self, api: &Api) -> Result<()> {
-        let Some(listed): Option<Json> = unless_refused(api.get("/users").await)? else {
+        let Some(listed): Option<Users> = unless_refused(api.get_as("/users").await)? else {
             return Ok(());
         };
         self.set_roles = SetRoles::of(&listed);
-        let Users { access, users } = Users::deserialize(listed)?;
-        self.has_access_control = access == "users";
+        let Users { access, users } = listed;
+        self.has_access_control = access == Access::Users;
         for user in users {
             self.granted.extend(user.roles.into_keys());
             self.granted.extend(user.tokens.into_iter().filter_map(|token| token.database));
@@ -260,7 +256,7 @@ impl Running {
     }
 
     async fn read_encryption(&mut self, api: &Api, client: &Client, source: &Source) -> Result<()> {
-        self.has_keys = api.get("/encryption").await?["recipients"][0].is_string();
+        self.has_keys = !api.recipients().await?.is_empty();
         if self.has_keys {
             return Ok(());
         }

@@ -169,7 +169,7 @@ pub(super) async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String>
     let Some((_, true, file)) = files.max_by_key(|it| (it.0, it.1)) else { return Vec::new() };
     let mut fitting = Vec::new();
     for (public, private) in keys.each() {
-        if BackupReader::open_with(file, &private).await.is_ok() {
+        if BackupReader::open(file, &private).await.is_ok() {
             fitting.push(public.to_owned());
         }
     }

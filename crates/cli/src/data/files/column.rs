@@ -217,7 +217,7 @@ fn numbers(name: &str) -> impl Iterator<Item = &str> {
 fn letters(name: &str) -> String {
     // A sign such as % or € may name a unit.
     let is_layout = |c: char| c.is_whitespace() || c.is_ascii_punctuation() && !"$%".contains(c);
-    let kept = name.chars().filter(|c| !is_layout(*c) && !quire_text::is_invisible(*c));
+    let kept = name.chars().filter(|c| !is_layout(*c) && !quire_base::text::is_invisible(*c));
     kept.flat_map(char::to_lowercase).collect()
 }
 

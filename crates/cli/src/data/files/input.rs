@@ -11,7 +11,7 @@ use indicatif::ProgressBar;
 use crate::process::progress_bar;
 use quire_base::sql::{Verb, lexer};
 use quire_base::sqlite_file::{BACKUP_MAGIC, SQLITE_MAGIC};
-use quire_text::{Encoding, Reader};
+use quire_base::text::{Encoding, Reader};
 
 use super::remarks::{self, Finding};
 use super::stamp::Stamp;
@@ -142,7 +142,7 @@ impl Input {
     }
 
     /// Returns the path at which SQLite must open the file, unless its bytes are all there is.
-    pub fn path_of_database(&self) -> Option<PathBuf> {
+    pub(crate) fn path_of_database(&self) -> Option<PathBuf> {
         if !self.is_database() || self.is_compressed {
             return None;
         }
@@ -159,7 +159,7 @@ impl Input {
         (path.is_file() && File::open(&path).is_ok()).then_some(path)
     }
 
-    pub fn is_database(&self) -> bool {
+    pub(crate) fn is_database(&self) -> bool {
         self.head.starts_with(SQLITE_MAGIC)
     }
 
@@ -169,13 +169,13 @@ impl Input {
     }
 
     /// True for an SQLite file that may have commits in a `-wal` file.
-    pub fn is_in_wal_mode(&self) -> bool {
+    pub(crate) fn is_in_wal_mode(&self) -> bool {
         const READ_VERSION_AT: usize = 19;
         self.is_database() && self.head.get(READ_VERSION_AT) == Some(&2)
     }
 
     /// Returns a refusal if the user's encoding would garble characters that are UTF-8.
-    pub fn doubt_about(&self, encoding: Option<&'static Encoding>) -> Option<Finding> {
+    pub(crate) fn doubt_about(&self, encoding: Option<&'static Encoding>) -> Option<Finding> {
         // A byte order mark wins over the user's encoding.
         if !encoding?.is_single_byte() || Encoding::for_bom(&self.head).is_some() {
             return None;
@@ -191,7 +191,7 @@ impl Input {
     }
 
     /// Fails if a file that is taken for CSV is something else, such as a server's error page.
-    pub fn check_is_csv(&self) -> Result<()> {
+    pub(crate) fn check_is_csv(&self) -> Result<()> {
         let name = name_of(&self.path);
         let start: String = self.start().chars().take(200).filter(|c| !c.is_whitespace()).collect();
         let start = start.to_ascii_lowercase();
@@ -217,7 +217,7 @@ impl Input {
         text.trim_start_matches('\u{feff}').trim_start().to_owned()
     }
 
-    pub fn format_of_words(&self) -> Format {
+    pub(crate) fn format_of_words(&self) -> Format {
         let text = &self.start();
         let mut tokens = lexer::tokens(text);
         let [first, second] = [(); 2].map(|()| tokens.next().unwrap_or_default());
@@ -246,7 +246,7 @@ impl Input {
     }
 
     /// Returns a file with the bytes, for several passes. A pipe is copied into `$TMPDIR`.
-    pub fn into_file(self) -> io::Result<File> {
+    pub(crate) fn into_file(self) -> io::Result<File> {
         if self.is_plain {
             return File::open(&self.path);
         }

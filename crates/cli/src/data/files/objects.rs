@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess};
 use serde_json::value::RawValue;
 
-use quire_text::Line;
+use quire_base::text::Line;
 
 use super::csv::records::ROW_BYTES_MAX;
 use super::dialects::json_without_nan;

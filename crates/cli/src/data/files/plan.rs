@@ -6,8 +6,8 @@ use anyhow::{Result, bail, ensure};
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::tz::Offset;
 
+use quire_base::text::Encoding;
 use quire_client::Value;
-use quire_text::Encoding;
 
 use super::column::{Column, Finder, Kind};
 use super::remarks::{Finding, Remark, excerpt};
@@ -147,18 +147,18 @@ impl Options {
     }
 
     /// Returns the options that apply to a whole database.
-    pub fn for_database(&self) -> Options {
+    pub(crate) fn for_database(&self) -> Options {
         let Options { accept, encoding, escapes, .. } = self.clone();
         Options { accept, encoding, escapes, ..Options::default() }
     }
 
     /// Returns the options that are not for JSON alone.
-    pub fn for_csv(&self) -> Options {
+    pub(crate) fn for_csv(&self) -> Options {
         Options { rows_in: None, transpose: false, labels: None, allow_nan: false, ..self.clone() }
     }
 
     /// Returns the options that are not for CSV alone.
-    pub fn for_json(&self) -> Options {
+    pub(crate) fn for_json(&self) -> Options {
         Options {
             separator: None,
             skip: None,
@@ -238,7 +238,7 @@ impl Options {
     }
 
     /// Fails if an option names a column that is not among `columns`.
-    pub fn check_columns(&self, columns: &[Column]) -> Result<()> {
+    pub(crate) fn check_columns(&self, columns: &[Column]) -> Result<()> {
         let dates = self.date_format.iter().filter_map(|(name, _)| name.as_ref());
         let named = (dates.map(|name| ("--date-format", name)))
             .chain(self.types.iter().map(|(name, _)| ("--type", name)))
@@ -340,7 +340,7 @@ fn parse_encoding(name: &str) -> Result<&'static Encoding, &'static str> {
     found.ok_or("write a name such as windows-1252, iso-8859-2, shift_jis or gbk")
 }
 
-pub fn parse_separator(text: &str) -> Result<u8, &'static str> {
+pub(crate) fn parse_separator(text: &str) -> Result<u8, &'static str> {
     match text.as_bytes() {
         b"tab" | b"\\t" => Ok(b'\t'),
         [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),

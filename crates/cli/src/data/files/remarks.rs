@@ -42,7 +42,7 @@ const fn note(what: &'static str) -> Remark {
 
 const HEADER_ADVICE: &str = "use --header if it names the columns, or --no-header if it is data";
 
-pub const ENCODING: Remark = refusal(
+pub(crate) const ENCODING: Remark = refusal(
     "encoding",
     "the file has UTF-8 characters, which --encoding turns into others",
     "use --accept encoding if that is right, or else correct the lines that are not UTF-8",
@@ -52,12 +52,12 @@ pub const ZEROS: Remark = refusal(
     "a row has a run of NUL bytes, as a crash leaves them in place of other rows",
     "use --accept zeros if they are data",
 );
-pub const SEPARATOR: Remark = refusal(
+pub(crate) const SEPARATOR: Remark = refusal(
     "separator",
     "the commas may be the decimal marks of one column",
     "use --separator tab for one column, or --separator , for two",
 );
-pub const NO_HEADER: Remark =
+pub(crate) const NO_HEADER: Remark =
     refusal("no-header", "the first row has numbers, but may be a header", HEADER_ADVICE);
 pub const HEADER: Remark =
     refusal("header", "the first row has words, but may be data", HEADER_ADVICE);
@@ -66,49 +66,50 @@ pub const UNITS: Remark = refusal(
     "the row below the header may have units, or the rest of the header",
     "use --skip-first 1 to leave it out, or --accept units if it is data",
 );
-pub const LIKE_HEADER: Remark = refusal(
+pub(crate) const LIKE_HEADER: Remark = refusal(
     "like-header",
     "a row repeats the header",
     "use --all-rows if it is data, or --no-header if the first line is data too",
 );
-pub const TOTALS: Remark = refusal("totals", "a row may have totals, a balance or a note", "");
-pub const SUBTOTALS: Remark = refusal(
+pub(crate) const TOTALS: Remark =
+    refusal("totals", "a row may have totals, a balance or a note", "");
+pub(crate) const SUBTOTALS: Remark = refusal(
     "subtotals",
     "a row has the totals of the rows above it",
     "remove such rows, or use --accept subtotals to store them",
 );
-pub const MERGED_ROWS: Remark = refusal(
+pub(crate) const MERGED_ROWS: Remark = refusal(
     "merged-rows",
     "quotes enclose lines that look like rows",
     "use --no-quotes to read them as rows, or --accept merged-rows for one value",
 );
-pub const UNEVEN_ROWS: Remark = refusal(
+pub(crate) const UNEVEN_ROWS: Remark = refusal(
     "uneven-rows",
     "only some rows end with a spare separator, so one in a value may have shifted \
      their fields",
     "put such a value in quotes, or use --pad if no field has shifted",
 );
-pub const MOVED_NAME: Remark = refusal(
+pub(crate) const MOVED_NAME: Remark = refusal(
     "moved-name",
     "--columns has a name of the header at another position",
     "give --columns in the order of the file, or use --accept moved-name",
 );
-pub const QUOTES: Remark = refusal(
+pub(crate) const QUOTES: Remark = refusal(
     "quotes",
     "most values are in single quotes",
     "use --quote \"'\" to remove them, or --accept quotes to keep them",
 );
-pub const LOST_QUOTES: Remark = refusal(
+pub(crate) const LOST_QUOTES: Remark = refusal(
     "lost-quotes",
     "a value is in quotes, although others have quotes as data",
     "use --no-quotes to keep them, or --quote '\"' to remove them",
 );
-pub const ESCAPES: Remark = refusal(
+pub(crate) const ESCAPES: Remark = refusal(
     "escapes",
     "backslashes may be the escapes of PostgreSQL or MySQL",
     "use --escapes to decode them, or --accept escapes to keep them",
 );
-pub const NESTED: Remark = refusal(
+pub(crate) const NESTED: Remark = refusal(
     "nested",
     "the only object may be a row, or have the rows",
     "take the rows out of it, as `jq` can, or use --accept nested for one row",
@@ -118,7 +119,7 @@ pub const LISTS: Remark = refusal(
     "each key of the only object may have a whole column",
     "use --transpose to read it so, or --accept lists for one row",
 );
-pub const LOST_DIGITS: Remark = refusal(
+pub(crate) const LOST_DIGITS: Remark = refusal(
     "lost-digits",
     "a number would lose digits",
     "a TEXT column keeps a value in quotes, and --accept lost-digits stores the number",
@@ -134,17 +135,17 @@ pub const CUT: Remark = refusal(
     "the last INSERT has no semicolon, so the dump may be cut short",
     "use --accept cut if it is whole",
 );
-pub const OVERWRITTEN: Remark = refusal(
+pub(crate) const OVERWRITTEN: Remark = refusal(
     "overwritten",
     "DROP TABLE IF EXISTS removes rows that the dump has stored",
     "give one of the two tables another name, or use --accept overwritten",
 );
-pub const MYSQL_COMMENT: Remark = refusal(
+pub(crate) const MYSQL_COMMENT: Remark = refusal(
     "mysql-comment",
     "a comment has SQL that only MySQL runs, such as that of a view",
     "use --accept mysql-comment to leave it out",
 );
-pub const HEX_NUMBER: Remark = refusal(
+pub(crate) const HEX_NUMBER: Remark = refusal(
     "hex-number",
     "SQLite reads a value such as 0x41 as a number, and MySQL as bytes",
     "use --escapes for bytes, or --accept hex-number for a number",
@@ -155,43 +156,48 @@ pub const WAL: Remark = refusal(
      commits in its -wal file",
     "import the original by its path, or use --accept wal if it has no such file",
 );
-pub const UNFINISHED: Remark = refusal(
+pub(crate) const UNFINISHED: Remark = refusal(
     "unfinished",
     "another import into this table has not finished, and its rows may be in this \
      file too",
     "go on with that import, or use --restart to forget it",
 );
-pub const MISSING_ROWS: Remark = refusal(
+pub(crate) const MISSING_ROWS: Remark = refusal(
     "missing-rows",
     "the table lacks rows that the unfinished import has stored",
     "delete the others and use --restart, or go on with --accept missing-rows",
 );
 
-pub const TITLE: Remark = omission("title", "lines above the header were skipped as a title");
-pub const REPEATED_HEADER: Remark = omission("repeated-header", "repeated headers were skipped");
-pub const FOOTNOTES: Remark = omission("footnotes", "lines below the table were skipped as notes");
-pub const SKIPPED_TOTALS: Remark = omission("skipped-totals", "the row of totals was skipped");
-pub const LONG_ROWS: Remark =
+pub(crate) const TITLE: Remark =
+    omission("title", "lines above the header were skipped as a title");
+pub(crate) const REPEATED_HEADER: Remark =
+    omission("repeated-header", "repeated headers were skipped");
+pub(crate) const FOOTNOTES: Remark =
+    omission("footnotes", "lines below the table were skipped as notes");
+pub(crate) const SKIPPED_TOTALS: Remark =
+    omission("skipped-totals", "the row of totals was skipped");
+pub(crate) const LONG_ROWS: Remark =
     omission("long-rows", "rows have more values than the header has names");
-pub const NULL_ROW: Remark = omission("null-row", "empty lines became rows without a value");
-pub const OTHER_KEYS: Remark = omission("other-keys", "the keys beside the rows were not stored");
+pub(crate) const NULL_ROW: Remark = omission("null-row", "empty lines became rows without a value");
+pub(crate) const OTHER_KEYS: Remark =
+    omission("other-keys", "the keys beside the rows were not stored");
 pub const ROLLBACK: Remark = omission("rollback", "ROLLBACK took back statements of the dump");
 pub const TEMPORARY: Remark = omission("temporary", "temporary or attached tables were not stored");
-pub const COLLATION: Remark =
+pub(crate) const COLLATION: Remark =
     omission("collation", "columns have a collation that Quire lacks, and cannot be sorted");
-pub const SKIPPED_ROWS: Remark =
+pub(crate) const SKIPPED_ROWS: Remark =
     omission("skipped-rows", "ON CONFLICT IGNORE or a trigger took rows");
-pub const REPLACED_ROWS: Remark =
+pub(crate) const REPLACED_ROWS: Remark =
     omission("replaced-rows", "ON CONFLICT REPLACE removed rows with the same key");
-pub const ONLY_INDEX: Remark =
+pub(crate) const ONLY_INDEX: Remark =
     omission("only-index", "the table stores only an index of the rows, and not their values");
-pub const LOST_TABLES: Remark =
+pub(crate) const LOST_TABLES: Remark =
     omission("lost-tables", "--replace removes tables, columns or rows that the file lacks");
-pub const ERASURES: Remark = omission("erasures", "erased keys may work again");
+pub(crate) const ERASURES: Remark = omission("erasures", "erased keys may work again");
 
-pub const EMPTY_ROW: Remark = note("empty rows were skipped");
-pub const SKIPPED_LINE: Remark = note("lines were left out");
-pub const STALE_INDEX: Remark = note("a stale index of FTS5 was rebuilt");
+pub(crate) const EMPTY_ROW: Remark = note("empty rows were skipped");
+pub(crate) const SKIPPED_LINE: Remark = note("lines were left out");
+pub(crate) const STALE_INDEX: Remark = note("a stale index of FTS5 was rebuilt");
 pub const JOURNAL: Remark = note("a pipe or a compressed copy lacks the -journal of a file in use");
 
 /// A value of the file.

@@ -193,7 +193,8 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
             options,
             script_command: script_command(args.database.as_str(), &args.file),
         };
-        let mut text = quire_text::Reader::with_encoding(input.into_stream(), options.encoding);
+        let mut text =
+            quire_base::text::Reader::with_encoding(input.into_stream(), options.encoding);
         let loaded = dump::load(&mut text, copy, &reading, functions);
         findings.extend(loaded.map_err(|error| rows::refusal(&name, &error))?);
     } else {

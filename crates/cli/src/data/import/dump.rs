@@ -118,7 +118,7 @@ impl Reading<'_> {
     /// sqlite3 writes UTF-8, and copies any other bytes of a text. `--encoding` would garble the rest.
     fn explain_encoding(&self, error: anyhow::Error) -> anyhow::Error {
         let message = format!("{error:#}");
-        match message.strip_suffix(quire_text::ADVICE_UTF8) {
+        match message.strip_suffix(quire_base::text::ADVICE_UTF8) {
             Some(cause) if self.origin == Origin::Sqlite => {
                 anyhow!(
                     "{cause}import the database file itself, which keeps such texts as they are"

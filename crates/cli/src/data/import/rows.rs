@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use crate::process::progress_bar;
 use quire_base::phrases;
 use quire_base::sql::lexer::quoted;
+use quire_base::text::{Encoding, Reader};
 use quire_client::Value;
-use quire_text::{Encoding, Reader};
 
 use super::bookmark::{Bookmark, RowHasher};
 use super::report::{SHOWN_ROWS, advice_to_add, first_rows};
@@ -281,7 +281,7 @@ pub(super) fn advice(error: &anyhow::Error) -> String {
     let error = format!("{error:#}");
     let error = error.trim_end_matches(phrases::ADVICE_ROLLBACK);
     let has = |words: &[&str]| words.iter().any(|words| error.contains(words));
-    let advice = if error.ends_with(quire_text::ADVICE_UTF8) {
+    let advice = if error.ends_with(quire_base::text::ADVICE_UTF8) {
         ", or use --encoding windows-1252 or the like"
     } else if has(&[phrases::WAITED_TOO_LONG]) {
         ": commit in parts with --commit-every ROWS, or raise the setting timeouts.transaction"

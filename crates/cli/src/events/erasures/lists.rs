@@ -21,7 +21,7 @@ fn prefix(database: &str) -> String {
 
 pub(super) fn read_file(path: &Path) -> Result<Vec<String>> {
     let name = path.display();
-    let text = quire_text::read(path).with_context(|| format!("cannot read {name}"))?;
+    let text = quire_base::text::read(path).with_context(|| format!("cannot read {name}"))?;
     let mut subjects = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1_u64..) {
         if line.is_empty() {

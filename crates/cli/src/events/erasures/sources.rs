@@ -19,10 +19,9 @@ use quire_client::{Client, DriverError};
 use quire_events::erasure;
 
 use super::{connect, count};
-use crate::api::answers::Listed;
+use crate::api::answers::{Identity, Listed};
 use crate::api::{Api, Unanswered, unless_refused};
 use crate::backup::history::past;
-use crate::backup::identity::Identity;
 use crate::data::database::ClusterArgs;
 use crate::data::readable::Readable;
 use crate::data::sets;

@@ -15,7 +15,7 @@ pub(super) fn provider() -> CryptoProvider {
 /// Reads the PEM file that the URL's option `option` names.
 pub(super) fn read_pem(option: &str, path: &str) -> Result<Vec<u8>, DbError> {
     let bytes = std::fs::read(path).map_err(|why| bad_file(option, path, why))?;
-    Ok(quire_text::decode_pem(&bytes).into_bytes())
+    Ok(quire_base::text::decode_pem(&bytes).into_bytes())
 }
 
 pub(super) fn read_certificates(

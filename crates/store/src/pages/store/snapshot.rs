@@ -241,12 +241,11 @@ impl Snapshot {
 
     /// Reads bytes of a page, from `offset` within it. Returns `false` if there is no such page.
     pub fn read(&self, page: PageNo, offset: usize, out: &mut [u8]) -> Result<bool, PagesError> {
-        self.read_with(&mut ReadAhead::default(), page, offset, out)
+        self.read_ahead(&mut ReadAhead::default(), page, offset, out)
     }
 
-    /// Like [`Snapshot::read`], for a caller that keeps `ahead` from one read to the next.
-    #[doc(hidden)]
-    pub fn read_with(
+    /// Reads like [`Snapshot::read`], and during a scan keeps the following pages in `ahead`.
+    pub fn read_ahead(
         &self,
         ahead: &mut ReadAhead,
         page: PageNo,
@@ -291,7 +290,6 @@ impl Snapshot {
     }
 
     /// True if it is known that no later version, applied or pending, has written `page`.
-    #[doc(hidden)]
     pub fn has_newest(&self, page: PageNo) -> bool {
         self.store.overlay.read().is_unchanged(page, self.point.version)
     }

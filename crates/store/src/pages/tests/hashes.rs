@@ -49,7 +49,7 @@ fn a_verification_reads_the_file_of_hashes() {
 fn scan_to_page_19(store: &Arc<Store>) -> ReadAhead {
     let (snapshot, mut ahead) = (store.snapshot_applied().unwrap(), ReadAhead::default());
     for number in 10..20 {
-        assert!(snapshot.read_with(&mut ahead, number, 0, &mut [0; PAGE]).unwrap());
+        assert!(snapshot.read_ahead(&mut ahead, number, 0, &mut [0; PAGE]).unwrap());
     }
     ahead
 }
@@ -60,7 +60,7 @@ fn a_scan_finds_damage_at_the_page_that_has_it() {
     let file = script.leader.disk.open("databases/shop.db").unwrap();
     file.write_at(&[0xEE], 19 * PAGE as u64 + 100).unwrap();
     let mut ahead = scan_to_page_19(&store);
-    let read = store.snapshot_applied().unwrap().read_with(&mut ahead, 20, 0, &mut [0; PAGE]);
+    let read = store.snapshot_applied().unwrap().read_ahead(&mut ahead, 20, 0, &mut [0; PAGE]);
     assert!(read.is_err(), "a damaged page was served");
 }
 
@@ -72,6 +72,6 @@ fn a_scan_follows_a_fold() {
     script.leader.catalog.checkpoint().unwrap();
 
     let mut content = [0; PAGE];
-    store.snapshot_applied().unwrap().read_with(&mut ahead, 20, 0, &mut content).unwrap();
+    store.snapshot_applied().unwrap().read_ahead(&mut ahead, 20, 0, &mut content).unwrap();
     assert!(content == *page(20, 5, 300), "an old page was served");
 }

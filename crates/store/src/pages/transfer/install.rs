@@ -290,8 +290,7 @@ impl Catalog {
     fn open_installed(&self, plan: &Plan) -> Vec<Arc<Store>> {
         let installed = plan.record.databases.iter().filter(|entry| plan.replaces(entry.id));
         let open = |described: &DatabaseDescription| {
-            let store =
-                Store::open_with(&self.node, described.clone(), plan.record.stem_of(described));
+            let store = Store::open(&self.node, described.clone(), plan.record.stem_of(described));
             store.continue_ids_of(self.by_id(described.id).as_deref());
             if !plan.whole {
                 store.begin_catching_up("its repaired copy is catching up");
@@ -333,7 +332,7 @@ impl Catalog {
         if old.is_retired() {
             return Err(PagesError::Refused(REMOVED));
         }
-        let store = Store::open_with(&self.node, old.described(), old.stem());
+        let store = Store::open(&self.node, old.described(), old.stem());
         store.continue_ids_of(Some(old));
         store.begin_catching_up("it is catching up");
         old.leave_files();

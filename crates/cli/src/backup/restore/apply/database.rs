@@ -24,9 +24,9 @@ use quire_disk::directory_of;
 use super::super::doubts::{Doubt, Kind};
 use super::super::source::{Files, Saved};
 use super::Applier;
+use crate::api::answers::{RestoredGrants, Settings};
 use crate::backup::history::past::{self, describe};
 use crate::backup::keys::persist;
-use crate::data::settings::Settings;
 use crate::data::upload::{Restored, is_interruption, upload};
 use crate::events::erasures::{Erasures, Found, unreadable};
 use crate::process::unless_interrupted;
@@ -118,7 +118,7 @@ impl Applier<'_> {
         let outcome = |time_ms, doubts| Outcome { line: String::new(), time_ms, doubts };
         match &saved.files {
             Files::Backup { file, taken_ms, .. } => {
-                let reader = BackupReader::open_with(file, self.keys).await?;
+                let reader = BackupReader::open(file, self.keys).await?;
                 Ok((Content::Backup(Box::new(reader)), outcome(*taken_ms, Vec::new())))
             }
             Files::Line { line, earlier } => {
@@ -275,8 +275,8 @@ impl Applier<'_> {
 
     async fn bring_grants_back(&self, name: &str) -> Option<Doubt> {
         let path = format!("/db/{name}/dropped-grants");
-        match unless_interrupted(self.api.call(Method::POST, &path, Json::Null)).await {
-            Ok(answer) if answer["count"] == 0 && self.request.is_one() => Some(Doubt::new(
+        match unless_interrupted(self.api.call_as(Method::POST, &path, Json::Null)).await {
+            Ok(RestoredGrants { count: 0 }) if self.request.is_one() => Some(Doubt::new(
                 Kind::Surprise,
                 format!("this cluster has kept no roles or tokens from a drop of {name}"),
             )),

@@ -24,8 +24,8 @@ use super::super::Request;
 use super::super::doubts::{Doubt, Kind};
 use super::super::source::{Saved, Source, Unsaved};
 use super::{Lists, newest_by_id};
+use crate::api::answers::Identity;
 use crate::backup::history::past::list_readings;
-use crate::backup::identity::Identity;
 
 /// Largest difference between the clocks of two machines that counts as normal.
 const CLOCKS_APART_MAX: Duration = Duration::from_secs(600);

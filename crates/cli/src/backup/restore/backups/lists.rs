@@ -79,7 +79,7 @@ impl Lists {
 
     /// Says what a later list shows to have become of the database of `backup`, if it has lost its
     /// name.
-    pub fn why_gone(&self, backup: &Header) -> Option<String> {
+    pub(crate) fn why_gone(&self, backup: &Header) -> Option<String> {
         let list = self.covering(backup.cluster.as_ref()?, &backup.database)?;
         if !list.inventory.is_later_than(backup) {
             return None;
@@ -96,7 +96,7 @@ impl Lists {
 
     /// Finds what the lists of the source's cluster have, and the source lacks. `is_settled` is true
     /// for a database of which something later than that list is known.
-    pub fn add_lacking(
+    pub(crate) fn add_lacking(
         &self,
         request: &Request<'_>,
         source: &mut Source,

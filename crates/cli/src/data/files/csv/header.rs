@@ -200,7 +200,7 @@ pub(super) fn repeats(field: &str, name: &str) -> bool {
         return false;
     }
 
-    let is_edge = |c: char| c == '"' || c.is_whitespace() || quire_text::is_invisible(c);
+    let is_edge = |c: char| c == '"' || c.is_whitespace() || quire_base::text::is_invisible(c);
     let field = field.trim_matches(is_edge);
     let name = name.trim_matches(is_edge);
     field.eq_ignore_ascii_case(name)

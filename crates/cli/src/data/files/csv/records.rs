@@ -11,7 +11,7 @@ use anyhow::{Result, bail, ensure};
 use csv_core::ReadFieldResult;
 
 use quire_base::limits::VALUE_BYTES_MAX;
-use quire_text::Line;
+use quire_base::text::Line;
 
 use crate::data::files::dialects::unescape;
 use crate::data::files::plan::Options;
@@ -102,7 +102,7 @@ impl Record {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.text.chars().all(|c| c.is_whitespace() || quire_text::is_invisible(c))
+        self.text.chars().all(|c| c.is_whitespace() || quire_base::text::is_invisible(c))
             && self.ends.iter().all(|(_, is_quoted)| !is_quoted)
     }
 }

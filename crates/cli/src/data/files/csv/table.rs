@@ -7,7 +7,7 @@ use std::io::BufRead;
 
 use anyhow::{Result, anyhow, bail};
 
-use quire_text::Line;
+use quire_base::text::Line;
 
 use super::footer::{self, Footer};
 use super::header::{self, repeats};
@@ -429,7 +429,7 @@ fn last_line(input: &mut dyn BufRead, separator: u8) -> Result<u64> {
             return Ok(last);
         }
         let is_blank = |c: char| {
-            c.is_whitespace() || c == char::from(separator) || quire_text::is_invisible(c)
+            c.is_whitespace() || c == char::from(separator) || quire_base::text::is_invisible(c)
         };
         let (filled, blank) = chunk.split_at(chunk.trim_end_matches(is_blank).len());
         line.pass(filled.as_bytes());

@@ -189,6 +189,6 @@ pub(super) fn is_unusual(text: &str, reader: &Reader, options: &Options) -> bool
         || field::has_single_quotes(text)
         || is_dashes(text)
         || text.trim() != text
-        || text.starts_with(quire_text::is_invisible)
+        || text.starts_with(quire_base::text::is_invisible)
         || !reader.is_always_text(Field { text, notation: Notation::Bare }, options)
 }

@@ -79,7 +79,6 @@ impl Line {
 }
 
 /// Ends the error for bytes that are no text. A caller that offers encodings adds its own advice.
-#[doc(hidden)]
 pub const ADVICE_UTF8: &str = "save the text as UTF-8";
 
 fn invalid(message: String) -> io::Error {

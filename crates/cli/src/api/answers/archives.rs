@@ -1,0 +1,78 @@
+//! Answers about archives.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use quire_backup::bucket::Requests;
+use quire_base::DatabaseId;
+
+/// Answer to `GET /archives`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Archives {
+    pub archives: Vec<ArchiveStatus>,
+    pub rules: Vec<ArchiveRule>,
+    pub cluster: Option<String>,
+    /// The leader's, by bucket.
+    pub requests: BTreeMap<String, Requests>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ArchiveStatus {
+    pub database: String,
+    pub destination: String,
+    pub keep_seconds: u64,
+    pub every_seconds: u64,
+    /// The last version in the archive. `None` until the archive is known to follow the database.
+    pub version: Option<u64>,
+    /// All commits that are older than this are in the archive.
+    pub lag_seconds: f64,
+    pub is_dropped: bool,
+    /// Milliseconds since 1970.
+    pub gaps: Vec<u64>,
+    pub error: Option<String>,
+    /// What `quire health` says about this archive.
+    pub concern: Option<String>,
+    /// True when the cluster's keys of today suffice to restore the newest version.
+    pub has_current_keys: bool,
+    /// These two stay on the leader.
+    #[serde(skip)]
+    pub id: DatabaseId,
+    #[serde(skip)]
+    pub keys: Option<String>,
+}
+
+/// Without a destination, a rule is an exception.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ArchiveRule {
+    pub pattern: String,
+    pub destination: Option<String>,
+    pub keep_seconds: Option<u64>,
+    pub every_seconds: u64,
+}
+
+/// Answer to a request that turns archives on or off.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct ArchiveChange {
+    pub warning: Option<String>,
+    /// Only with `?keep_history`: nothing was changed, because the archive has a history of this
+    /// length, and would keep less.
+    pub kept_seconds: Option<u64>,
+}
+
+/// Answer to a `POST` for archives: those that it has brought up to date.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Flushed {
+    /// The newest last.
+    pub destinations: Vec<String>,
+    pub cluster: String,
+    /// The ids of their databases.
+    pub databases: Vec<DatabaseId>,
+}
+
+/// Answer to `GET /encryption`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Encryption {
+    /// The public keys for which the members encrypt.
+    pub recipients: Vec<String>,
+}

@@ -1,0 +1,103 @@
+//! The one way to run a client's SQL: an [`Invocation`] says what runs, and [`Budget`] for how long.
+
+use quire_client::wire::code::INTERRUPTED;
+use rusqlite::ffi;
+use rusqlite::limits::Limit;
+
+use super::error::timed_out;
+use super::{BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError};
+use super::{Surplus, Value, limits};
+
+#[derive(Clone, Copy)]
+pub struct Invocation<'a> {
+    pub statements: Statements<'a>,
+    /// With an id, the statements run at most once, as a transaction of their own: see `once.rs`.
+    pub request: Option<&'a Request>,
+}
+
+#[derive(Clone, Copy)]
+pub enum Statements<'a> {
+    /// One statement. Missing parameters are NULL.
+    One { sql: &'a str, params: &'a [Value], surplus: Surplus },
+    /// One statement that any error undoes, also under the conflict rule FAIL.
+    Whole { sql: &'a str, params: &'a [Value] },
+    /// For each statement, the sink gets a row with `last_insert_rowid()` and `changes()`.
+    Batch(&'a [BatchStatement]),
+}
+
+impl<'a> Invocation<'a> {
+    /// One statement without a request id.
+    pub fn new(sql: &'a str, params: &'a [Value], surplus: Surplus) -> Invocation<'a> {
+        Invocation { statements: Statements::One { sql, params, surplus }, request: None }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Budget {
+    /// Few steps, small values, and rows that fit into one message. More than that fails with
+    /// [`SqlError::is_over_budget`], and changes nothing. Not for a transaction that has written,
+    /// because the interrupt may roll all of it back.
+    Short,
+    /// Only the client's `Cancel` and `timeouts.statement` end the work.
+    Unlimited,
+}
+
+impl Connection {
+    pub fn execute(
+        &self,
+        invocation: Invocation<'_>,
+        budget: Budget,
+        cancel: &Cancel,
+        sink: &mut dyn RowSink,
+    ) -> Result<Ran, SqlError> {
+        if budget == Budget::Short && !sink.begin(Delivery::Quick) {
+            return Err(SqlError::over_budget());
+        }
+        self.within(budget, cancel, || match (invocation.statements, invocation.request) {
+            (Statements::One { sql, params, surplus }, None) => {
+                self.prepare_and_step(sql, params, surplus, sink)
+            }
+            (Statements::One { sql, params, surplus }, Some(request)) => {
+                self.once(request, sql, params, surplus, sink)
+            }
+            (Statements::Whole { sql, params }, request) => self.whole(request, sql, params, sink),
+            (Statements::Batch(batch), request) => self.batch(request, batch, sink),
+        })
+    }
+
+    /// Runs `work`, and interrupts it when `budget` is used up.
+    pub(super) fn within<T>(
+        &self,
+        budget: Budget,
+        cancel: &Cancel,
+        work: impl FnOnce() -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        if budget == Budget::Unlimited {
+            let done = self.stop.watch(cancel, work);
+            return self.within_time(done);
+        }
+
+        // One step can take seconds with a huge value, and cannot be interrupted.
+        let usual = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, limits::VALUE_BYTES_MAX)?;
+        let done = self.stop.quickly(work);
+        // This fails only for a negative limit.
+        let _ = self.raw.set_limit(Limit::SQLITE_LIMIT_LENGTH, usual);
+
+        done.map_err(|error| match error.primary() {
+            // A statement that its client has cancelled must not run again.
+            ffi::SQLITE_INTERRUPT if cancel.is_cancelled() => {
+                SqlError::new(ffi::SQLITE_INTERRUPT, INTERRUPTED)
+            }
+            ffi::SQLITE_INTERRUPT | ffi::SQLITE_TOOBIG => SqlError::over_budget(),
+            _ => error,
+        })
+    }
+
+    /// Adds the time limit to the error message if that limit stopped the statement.
+    pub(super) fn within_time<T>(&self, done: Result<T, SqlError>) -> Result<T, SqlError> {
+        match self.stop.take_timed_out() {
+            Some(max) => done.map_err(|error| timed_out(error, max)),
+            None => done,
+        }
+    }
+}
