@@ -3,7 +3,7 @@
 
 pub use crate::cli::main;
 pub use crate::metrics::Metrics;
-pub use crate::server::{Listener, rewrite_attempt};
+pub use crate::server::{Listener, http_paths, rewrite_attempt};
 
 pub mod member {
     pub use crate::member::session::Answer;

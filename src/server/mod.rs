@@ -19,6 +19,7 @@ pub(crate) use admin::schema::SchemaReporter;
 pub(crate) use client::records::SessionRecords;
 pub(crate) use context::ConnectionContext;
 pub use http::relay::attempt::rewrite_attempt;
+pub use http::routes::paths as http_paths;
 pub(crate) use net::listen::Callers;
 pub use net::listen::Listener;
 pub(crate) use net::listen::{Listeners, serve};

@@ -161,3 +161,14 @@ fn the_drawn_sizes_are_the_codes() {
         assert!(format.contains(&sentence), "docs/format.md does not say: {sentence}");
     }
 }
+
+/// A test with a real node checks the methods, and the answers.
+#[test]
+fn the_openapi_document_has_exactly_the_served_paths() {
+    let document: serde_json::Value =
+        serde_json::from_str(include_str!("../../src/server/http/openapi.json")).unwrap();
+    let described: Vec<_> = document["paths"].as_object().unwrap().keys().cloned().collect();
+    let mut served = quire::internal::http_paths();
+    served.sort();
+    assert_eq!(described, served);
+}

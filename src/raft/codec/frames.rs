@@ -334,7 +334,7 @@ pub enum Admission {
         promise: Promise,
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
-        /// For a leader: what the log holds ([`crate::raft::divergence`]). Otherwise empty.
+        /// For a leader: what the log holds (`divergence.rs`). Otherwise empty.
         claim: Bytes,
     },
     Refused(Rejection),

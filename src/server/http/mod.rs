@@ -31,7 +31,7 @@ pub(super) mod problem;
 pub(super) mod relay;
 pub(super) mod request;
 mod router;
-mod routes;
+pub(super) mod routes;
 pub(super) mod sink;
 pub(super) mod statement;
 mod unchunked;

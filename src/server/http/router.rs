@@ -9,6 +9,7 @@ use axum::extract::{FromRef, FromRequestParts, Path, Request};
 use axum::handler::Handler;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter};
+use futures::future::BoxFuture;
 use hyper::http::request::Parts;
 use hyper::http::{StatusCode, Uri};
 use serde::de::DeserializeOwned;
@@ -23,11 +24,14 @@ use super::request::{Resend, Traits};
 /// A path, such as `/db/{name}`, with its methods.
 pub(super) type Route = (String, Vec<Operation>);
 
-/// One method of a path.
+type Responding = BoxFuture<'static, Response>;
+
+/// One method of a path. Its handler's type is erased at once. Otherwise the compiler would prove
+/// for each of axum's layers that the handler's future is `Send`, which doubles the node's build.
 pub(super) struct Operation {
     traits: Traits,
-    /// Adds the handler to the other methods of its path.
-    add: Box<dyn FnOnce(MethodRouter, RouteState) -> MethodRouter>,
+    method: MethodFilter,
+    handler: Arc<dyn Fn(Request, RouteState) -> Responding + Send + Sync>,
 }
 
 /// What a handler can extract, beside its request.
@@ -42,28 +46,29 @@ pub(super) struct RouteState {
 #[derive(Clone, Copy)]
 pub(super) struct RanSql;
 
-pub(super) fn get<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+pub(super) fn get<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::GET, handler).only_reads().options(&options::OF_READ)
 }
 
-pub(super) fn put<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+pub(super) fn put<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::PUT, handler)
 }
 
-pub(super) fn post<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+pub(super) fn post<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::POST, handler)
 }
 
-pub(super) fn delete<T: 'static>(handler: impl Handler<T, RouteState>) -> Operation {
+pub(super) fn delete<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::DELETE, handler).options(&options::OF_REMOVAL)
 }
 
 impl Operation {
-    fn new<T: 'static>(method: MethodFilter, handler: impl Handler<T, RouteState>) -> Operation {
-        let add = move |methods: MethodRouter, state: RouteState| {
-            methods.on(method, move |request: Request| serve(handler, request, state))
-        };
-        Operation { traits: Traits::default(), add: Box::new(add) }
+    fn new<T>(
+        method: MethodFilter,
+        handler: impl Handler<T, RouteState, Future = Responding>,
+    ) -> Operation {
+        let handler = Arc::new(move |request, state| handler.clone().call(request, state));
+        Operation { traits: Traits::default(), method, handler }
     }
 
     /// The request changes nothing, so a follower may always send it again.
@@ -89,13 +94,8 @@ impl Operation {
     }
 }
 
-async fn serve<T>(
-    handler: impl Handler<T, RouteState>,
-    request: Request,
-    state: RouteState,
-) -> Response {
-    let runs_sql = state.traits.runs_sql;
-    let mut response = handler.call(request, state).await;
+async fn serve(responding: Responding, runs_sql: bool) -> Response {
+    let mut response = responding.await;
     if runs_sql {
         response.extensions_mut().insert(RanSql);
     }
@@ -139,9 +139,11 @@ pub(super) fn build(routes: Vec<Route>, context: &Arc<ConnectionContext>) -> axu
     let mut router = axum::Router::new();
     for (path, operations) in routes {
         let mut methods = MethodRouter::new();
-        for Operation { traits, add } in operations {
+        for Operation { traits, method, handler } in operations {
             let state = RouteState { traits, context: context.clone(), streams: streams.clone() };
-            methods = add(methods, state);
+            methods = methods.on(method, move |request: Request| {
+                serve(handler(request, state), traits.runs_sql)
+            });
         }
         router = router.route(&path, methods);
     }

@@ -55,6 +55,11 @@ pub(super) fn routes() -> Vec<Route> {
     routes
 }
 
+/// For the test of `openapi.json`. As a unit test, it would compile all handlers a second time.
+pub fn paths() -> Vec<String> {
+    routes().into_iter().map(|(path, _)| path).collect()
+}
+
 fn of_node() -> Rows {
     vec![
         (
@@ -243,19 +248,4 @@ fn of_libsql(of_sql: &'static Options, of_replica: &'static Options) -> Rows {
         ),
         ("/pull-updates", vec![post(pull::pull).only_reads().options(of_replica)]),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    /// A test with a real node checks the methods, and the answers.
-    #[test]
-    fn the_document_has_exactly_these_paths() {
-        let document: serde_json::Value =
-            serde_json::from_str(include_str!("openapi.json")).unwrap();
-        let described = document["paths"].as_object().unwrap().keys().cloned();
-        let served = super::routes().into_iter().map(|(path, _)| path);
-        assert_eq!(described.collect::<BTreeSet<_>>(), served.collect());
-    }
 }

@@ -66,7 +66,7 @@ pub trait RowSink {
     }
 
     /// True when the sink takes no more rows for now. Only
-    /// [`read_on`](super::Connection::read_on) calls this.
+    /// `Connection::read_on` calls this.
     fn is_full(&self) -> bool {
         false
     }

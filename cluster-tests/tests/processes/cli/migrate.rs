@@ -15,7 +15,7 @@ use cluster_tests::commands::{refused, run, warned};
 use cluster_tests::{Cluster, quire_on, wait_for};
 use serde_json::Value;
 
-use crate::cli::import::{CLUSTER, integer, state};
+use crate::cli::import::{CLUSTER, ONE_NODE, integer, state};
 
 /// Each later file appends a digit, so the number shows which files ran, and in which order.
 const FIRST: &str = "-- café\nCREATE TABLE t(n);\nINSERT INTO t VALUES (1);\n";
@@ -87,7 +87,7 @@ async fn files_run_once_and_a_look_changes_nothing() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_names_of_other_tools_keep_their_order() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, names) in (0..).zip([
         "0000_a.sql 9-2fa.SQL 10_scale_down.sql README.md",
         "1.sql 20240101120000_b.sql 20240102120000_c.sql meta",
@@ -109,7 +109,7 @@ async fn the_names_of_other_tools_keep_their_order() -> Result<()> {
 /// The up file of a pair is missing. In its place, the down file would drop the table.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_down");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_lone_down");
     for (first, lone) in [
         ("1_a.sql", "2_down.sql"),
         ("V1__a.sql", "R__a.rollback.sql"),
@@ -127,7 +127,7 @@ async fn a_down_file_without_its_up_file_is_refused() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_section_never_runs() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_sections");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_sections");
     let dir = &folder(cluster, name, &[("1.sql", FIRST)])?;
     for (number, text) in (2..).zip([
         "-- +goose Up\n-- +goose StatementBegin\n$;\n-- +goose StatementEnd\n-- +goose Down\n!",
@@ -156,7 +156,7 @@ async fn a_down_section_never_runs() -> Result<()> {
 /// whose text cannot be known is refused.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_variant_of_a_file_gives_the_same_rows_or_is_refused() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let clean = "-- A table.\nCREATE TABLE t(n);\n-- A row.\nINSERT INTO t VALUES ('café');\n";
     let dir = &folder(cluster, "variants", &[("1_a.sql", clean)])?;
     let file = format!("{dir}/1_a.sql");
@@ -182,7 +182,7 @@ async fn each_variant_of_a_file_gives_the_same_rows_or_is_refused() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_wrong");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_wrong");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST)])?;
     let migrate = || cluster.quire(&["migrate", name, dir]);
     run(cluster, &["migrate", name, dir])?;
@@ -230,7 +230,7 @@ async fn a_wrong_folder_is_named_and_changes_nothing() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_keys");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_keys");
     let family = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1), (2);
         CREATE TABLE c(id REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES (1), (2);";
     let bare = "CREATE TABLE q(id INTEGER PRIMARY KEY); INSERT INTO q SELECT id FROM p;
@@ -296,7 +296,7 @@ async fn a_rebuild_keeps_child_rows_and_is_checked() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_existing_database_takes_a_baseline() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_existing");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_existing");
     let tables = format!("CREATE TABLE schema(x); CREATE TABLE nodes(x); {FIRST}");
     run(cluster, &["sql", "--create", name, &tables])?;
     let dir = &folder(cluster, name, &[("01_a.sql", FIRST), ("02_b.sql", SECOND)])?;
@@ -312,7 +312,7 @@ async fn an_existing_database_takes_a_baseline() -> Result<()> {
 /// Databases have this history. Never change the sample.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_of_format_1_is_read() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_stored");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_stored");
     let sample = "CREATE TABLE quire_migrations(file TEXT PRIMARY KEY NOT NULL,
             digest TEXT NOT NULL, applied_at INTEGER NOT NULL, format INTEGER NOT NULL);
         INSERT INTO quire_migrations VALUES ('1_a.sql', '962bf0de678b4177019639c7777b6be4', 86400, 1)";

@@ -111,7 +111,7 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
     Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))
 }
 
-/// Returns the cluster and the warnings of one node. Fails for a node of a version without HTTP.
+/// Returns the cluster and the warnings of one node. Fails for a node without HTTP, as in libdqlite.
 async fn state(address: &str, args: &HealthArgs) -> anyhow::Result<(Option<String>, Vec<String>)> {
     let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
     let cluster: ClusterState = api.get_as("/cluster").await?;

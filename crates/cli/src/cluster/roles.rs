@@ -41,22 +41,23 @@ pub(super) fn why_not_lasting(cluster: &ClusterState, assigned: Role) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
+    use crate::api::answers::{Member, RoleTargets};
 
     /// Returns the warning for members like "VVS-", with the default settings.
     fn warning(roles: &str, assigned: Role, automatic: bool) -> Option<String> {
-        let member = |letter| match letter {
-            'V' => json!({ "role": Role::Voter.to_string() }),
-            'S' => json!({ "role": Role::Standby.to_string() }),
-            _ => json!({ "role": Role::Spare.to_string() }),
+        let role = |letter| match letter {
+            'V' => Role::Voter,
+            'S' => Role::Standby,
+            _ => Role::Spare,
         };
-        let cluster = json!({
-            "members": roles.chars().map(member).collect::<Vec<_>>(),
-            "roles": { "automatic": automatic, "voters": 3, "standbys": 3 },
-        });
-        why_not_lasting(&serde_json::from_value(cluster).unwrap(), assigned)
+        let member = |letter| Member { role: role(letter).to_string(), ..Member::default() };
+        let cluster = ClusterState {
+            members: roles.chars().map(member).collect(),
+            roles: RoleTargets { automatic, voters: 3, standbys: 3 },
+            ..ClusterState::default()
+        };
+        why_not_lasting(&cluster, assigned)
     }
 
     /// An operator assigns a role, and a few seconds later the leader has undone it without a word.

@@ -12,7 +12,7 @@
 //! The other modes have the layouts of sqlite3.
 //!
 //! The column widths of a table depend on all its rows, so the rows are kept in memory until the
-//! table is drawn. To limit that memory, a table has at most [`TABLE_ROWS_MAX`] rows. Modes
+//! table is drawn. To limit that memory, a table has at most `TABLE_ROWS_MAX` rows. Modes
 //! without aligned columns write each row as it arrives.
 //!
 //! *Invariant*: only [`Output`] writes results. It keeps at most one table's rows in memory.
@@ -85,7 +85,7 @@ pub struct Style {
     pub null: Option<String>,
     /// Table of the mode `insert`.
     pub table: Option<String>,
-    /// Puts `'` before each text for which [`needs_guard`] is true, in `csv`, `tabs` and `list`.
+    /// Puts `'` before each text for which `needs_guard` is true, in `csv`, `tabs` and `list`.
     pub guards_formulas: bool,
 }
 

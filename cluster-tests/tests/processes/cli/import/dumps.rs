@@ -9,13 +9,13 @@ use cluster_tests::commands::{refused, run};
 use cluster_tests::program;
 
 use super::tables::utf16;
-use super::{CLUSTER, ROWS, SUM, file, integer, state};
+use super::{ONE_NODE, ROWS, SUM, file, integer, state};
 
 const START: &str = "BEGIN;\nCREATE TABLE t(n, pad);\n";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_may_have_any_layout() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let (path, pad) = (cluster.scratch("layout"), "é;\n".repeat(30));
     let rows = vec![format!("(1,'{pad}')"); 1000];
     let insert = |between| format!("{START}INSERT INTO t VALUES{};COMMIT;", rows.join(between));
@@ -53,7 +53,7 @@ async fn a_dump_may_have_any_layout() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stray_quote_is_found_before_the_dump_ends() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let mut command = Command::new(program()?);
     command.args(["import", "--server", &cluster.servers(), "stray", "-"]);
     let mut child = command.stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
@@ -65,7 +65,7 @@ async fn a_stray_quote_is_found_before_the_dump_ends() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_format_may_be_compressed_and_come_through_a_pipe() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let source = file(&cluster, "packed.db", ROWS)?;
     run(&cluster, &["import", "packed", &source])?;
     for end in ["db", "SQL.GZ", "csv.zst", "jsonl.gz"] {
@@ -98,7 +98,7 @@ async fn each_format_may_be_compressed_and_come_through_a_pipe() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_loses_nothing_silently() -> Result<()> {
     const START: &str = "CREATE TABLE t(b BLOB, d DECIMAL(30, 10), u UUID, s TEXT);\n";
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("losing.sql");
     let import = |option| cluster.quire(&["import", "--replace", option, "losing", &path]);
     fs::write(&path, START)?;
@@ -150,7 +150,7 @@ async fn the_blobs_of_mysql_stay_blobs() -> Result<()> {
         CREATE TABLE `t`(a blob, b varbinary(16), c bit(8), d text);
         INSERT INTO `t` VALUES (0x48656C6C6F,0x00112233445566778899,0x05,0x41);
         INSERT INTO `t` VALUES ('a\\0c','123','\x01','B'),('',NULL,'\\0','C');";
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("hex-blobs.sql");
     fs::write(&path, DUMP)?;
     run(&cluster, &["import", "--strict", "--escapes", "hex-blobs", &path])?;
@@ -175,7 +175,7 @@ async fn the_escapes_of_mysql_count_in_double_quotes_too() -> Result<()> {
         CREATE TABLE `t`(a text);
         INSERT INTO `t` VALUES ("x\ny"),("C:\\"),("it\'s");
         INSERT INTO `t` VALUES ("a \"b\";"),('\"');"#;
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("double-quotes.sql");
     fs::write(&path, DUMP)?;
     refused(&cluster.quire(&["import", "double-quotes", &path])?, "use --escapes")?;
@@ -191,7 +191,7 @@ async fn the_escapes_of_mysql_count_in_double_quotes_too() -> Result<()> {
 /// file's rows.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wal_that_sqlite_would_mistake_is_named() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let [open, target, link] =
         ["open.db", "target.db", "link.db"].map(|it| cluster.scratch(&format!("mistaken-{it}")));
     let connection = rusqlite::Connection::open(&open)?;
@@ -215,7 +215,7 @@ async fn an_index_with_other_rowids_than_its_content_is_rebuilt() -> Result<()> 
     const DUMP: &str = "CREATE TABLE t(word); INSERT INTO t VALUES ('apple'), ('pear');
         CREATE VIRTUAL TABLE words USING fts5(word, content=t);
         INSERT INTO words(rowid, word) VALUES (2, 'apple'), (3, 'pear');";
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("stale-index.sql");
     fs::write(&path, DUMP)?;
     run(&cluster, &["import", "--strict", "stale_index", &path])?;
@@ -231,7 +231,7 @@ async fn an_index_with_other_rowids_than_its_content_is_rebuilt() -> Result<()> 
 /// One old value is Latin-1. `--encoding` would garble the others, so it must not be the advice.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_of_sqlite3_with_other_bytes_points_to_its_file() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("mixed-bytes.sql");
     let start = "PRAGMA foreign_keys=OFF;\nCREATE TABLE t(a);\nINSERT INTO t VALUES('é'),('";
     fs::write(&path, [start.as_bytes(), b"\xe9');\n"].concat())?;
@@ -241,7 +241,7 @@ async fn a_dump_of_sqlite3_with_other_bytes_points_to_its_file() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_collation_of_android_is_named() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let sql = "CREATE TABLE t(a COLLATE NOCASE, b COLLATE RTRIM); PRAGMA writable_schema = ON;
         UPDATE sqlite_schema SET sql = replace(sql, 'RTRIM', 'LOCALIZED')";
     let path = file(&cluster, "android.db", sql)?;

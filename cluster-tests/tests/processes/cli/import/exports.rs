@@ -9,7 +9,7 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use quire_client::Value;
 
-use super::CLUSTER;
+use super::ONE_NODE;
 use super::tables::{Desk, T};
 
 const TYPES: [&str; 8] = ["INTEGER", "REAL", "TEXT", "BLOB", "", "NUMERIC", "BOOLEAN", "DATETIME"];
@@ -38,7 +38,7 @@ fn value() -> impl Strategy<Value = Value> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_table_comes_back_equal() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let mut runner = TestRunner::deterministic();
     let names = prop::sample::subsequence(NAMES.to_vec(), 1..=4).prop_shuffle();
     let row =
@@ -85,7 +85,7 @@ async fn any_table_comes_back_equal() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_text_is_no_formula_unless_the_export_is_exact() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let create = "CREATE TABLE t(\"=a\" TEXT, n INT);
         INSERT INTO t VALUES('=1+1',-1),('+1',NULL),('+55 (12) 3923-5555',4),('-a',2),('@b,c',3),(NULL,NULL)";
     run(&cluster, &["sql", "formulas", create])?;

@@ -5,7 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::tables::{CLEAN, Desk, NEW, T};
-use super::{CLUSTER, integer, state};
+use super::{ONE_NODE, integer, state};
 use cluster_tests::commands::{refused, run};
 
 /// Checks that the refusal names the first of `options`, and that they give `rows`.
@@ -69,7 +69,7 @@ async fn a_refusal_of_json_names_the_option_that_loads_it() -> Result<()> {
 /// A user exports one table as SQL, and wants it back. `--replace` would remove all other tables.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let part = cluster.scratch("part.sql");
     let create = "CREATE TABLE t AS SELECT 1 n; CREATE TABLE other AS SELECT 2 n";
     run(&cluster, &["sql", "partly", create])?;
@@ -107,7 +107,7 @@ async fn no_message_leads_to_a_replacement_by_a_part() -> Result<()> {
 /// The advice must not be to run any dump in the database. That of `sqlite3` resets all counters.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_advice_to_add_a_dump_leaves_other_tables_alone() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT); INSERT INTO t VALUES(3);";
     run(&cluster, &["sql", "counted", create])?;
     let [dump, part] = ["counted.sql", "counted-part.sql"].map(|name| cluster.scratch(name));
@@ -129,7 +129,7 @@ async fn a_dump_of_another_kind_is_read_or_explained() -> Result<()> {
 /*!40101 SET NAMES utf8 */;
 CREATE TABLE `t` (`note` text);
 INSERT INTO `t` VALUES ('a\nb'),('{\"a\":1}'),('C:\\temp\\'),('O\'Brien; -- '),('x\0y');"#;
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("foreign.sql");
     for (text, words) in [
         (MYSQL, "use --escapes"),
@@ -163,7 +163,7 @@ INSERT INTO `t` VALUES ('a\nb'),('{\"a\":1}'),('C:\\temp\\'),('O\'Brien; -- '),(
 /// A user wants a table as TSV, and as JSON that any parser reads. Both come back equal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_leaves_as_tsv_or_as_an_array() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let create = "CREATE TABLE t(a TEXT, b REAL); CREATE TABLE back(a TEXT, b REAL);
         INSERT INTO t VALUES('NULL', 1.125), ('x\ty', NULL), (NULL, NULL)";
     run(&cluster, &["sql", "shapes", create])?;

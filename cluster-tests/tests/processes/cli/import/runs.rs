@@ -12,7 +12,7 @@ use cluster_tests::{Cluster, Options, program};
 use rusqlite::Connection;
 
 use super::tables::{Desk, NEW, T};
-use super::{CLUSTER, ROWS, SUM, file, integer, state};
+use super::{ONE_NODE, ROWS, SUM, file, integer, state};
 
 /// Checks that a command has succeeded, and has printed each of `words`.
 fn shows(output: &Output, words: &[&str]) -> Result<()> {
@@ -63,7 +63,7 @@ async fn a_dry_run_of_rows_shows_all_and_stores_nothing() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let dump = cluster.scratch("tried-whole.sql");
     fs::write(&dump, ROWS)?;
     run(&cluster, &["sql", "tried-whole", "CREATE TABLE other(a)"])?;
@@ -85,7 +85,7 @@ async fn a_dry_run_of_a_database_shows_its_tables_and_what_is_lost() -> Result<(
 /// the import must refuse it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let path = cluster.scratch("piped.db");
     let open = Connection::open(&path)?;
     open.execute_batch(&format!("{ROWS} PRAGMA journal_mode = WAL; INSERT INTO t VALUES(5, 0)"))?;
@@ -114,7 +114,7 @@ async fn a_pipe_or_a_link_cannot_bring_the_commits_of_a_wal() -> Result<()> {
 /// A program has crashed in a transaction. With `< FILE`, the import must not store half of it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redirected_file_is_read_with_its_journal() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let used = cluster.scratch("used.db");
     let crashed = cluster.scratch("crashed.db");
     let open = Connection::open(&used)?;

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Cluster;
 use cluster_tests::commands::{refused_at_last, run};
 
-use super::{CLUSTER, integer, state};
+use super::{ONE_NODE, integer, state};
 
 pub const T: &str = "CREATE TABLE t(name TEXT, qty INTEGER)";
 pub const REAL: &str = "CREATE TABLE t(name TEXT, qty REAL)";
@@ -26,7 +26,7 @@ pub struct Desk {
 
 impl Desk {
     pub async fn new(database: &'static str) -> Result<Desk> {
-        let cluster = CLUSTER.get().await?;
+        let cluster = ONE_NODE.get().await?;
         cluster.client()?.create_database(database).await?;
         Ok(Desk { cluster, database })
     }

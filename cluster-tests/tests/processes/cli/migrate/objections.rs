@@ -5,13 +5,13 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 use cluster_tests::commands::{refused, run, warned};
 
 /// Two files have one number. Even if the user skips the up file, the down file must not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, (up, down)) in (0..).zip([
         ("2_b.sql", "2_b-down.sql"),
         ("2_b_forward.sql", "2_b_backward.sql"),
@@ -35,7 +35,7 @@ async fn the_twin_of_an_up_file_never_runs_in_its_place() -> Result<()> {
 /// Pop keeps the files of several databases in one folder.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_for_another_database_is_named() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_dialects");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_dialects");
     let files =
         [("1_a.up.sql", FIRST), ("2_b.sqlite3.up.sql", SECOND), ("3_c.postgres.up.sql", THIRD)];
     let dir = &folder(cluster, name, &files)?;
@@ -49,7 +49,7 @@ async fn a_file_for_another_database_is_named() -> Result<()> {
 /// A later pair of names makes an applied file look like a down file. That stops no run.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_applied_file_is_not_judged_again() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_round_down");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_round_down");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_round_down.sql", SECOND)])?;
     run(cluster, &["migrate", name, dir])?;
     fs::write(format!("{dir}/9_c_up.sql"), THIRD)?;
@@ -69,7 +69,7 @@ async fn an_applied_file_is_not_judged_again() -> Result<()> {
 /// Each of these files would store NULL, or run SQL that its tool would not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_objections");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_objections");
     let liquibase = format!("--liquibase formatted sql\n--changeset a:2 dbms:h2\n{DOWN}");
     let second = "V2__b.sql";
     for (sql, beside, words) in [
@@ -110,7 +110,7 @@ async fn a_file_that_its_tool_would_change_is_refused() -> Result<()> {
 /// goose keeps the text after `ENVSUB OFF`, and Flyway repeats a file for a new value.
 #[tokio::test(flavor = "multi_thread")]
 async fn placeholders_are_filled_as_their_tools_do() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_values");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_values");
     let goose = "-- +goose Up\nCREATE TABLE t(n, text); INSERT INTO t VALUES (0, '${V}');
         -- +goose ENVSUB ON\nUPDATE t SET text = text || ' ${V} $V $.a ';
         -- +goose ENVSUB OFF\nUPDATE t SET text = text || '${V}';";
@@ -129,7 +129,7 @@ async fn placeholders_are_filled_as_their_tools_do() -> Result<()> {
 /// when both run together.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_temporary_table_ends_with_its_file() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_temporary");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_temporary");
     let adds = |digit: u8| {
         format!(
             "CREATE TEMP TABLE IF NOT EXISTS ids(id INTEGER PRIMARY KEY AUTOINCREMENT);
@@ -155,7 +155,7 @@ async fn a_temporary_table_ends_with_its_file() -> Result<()> {
 /// The second file has ended its own savepoint. It must not roll back to that of the first file.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_file_undoes_an_earlier_one() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_savepoints");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_savepoints");
     let first = "CREATE TABLE t(n); SAVEPOINT a; INSERT INTO t VALUES (1);";
     for end in ["RELEASE a", "RELEASE b", "ROLLBACK TO b"] {
         let second = &format!("SAVEPOINT b; SAVEPOINT a; {end};\nROLLBACK TO a;");
@@ -169,7 +169,7 @@ async fn no_file_undoes_an_earlier_one() -> Result<()> {
 /// lost.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let family = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);
         CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE, k);
         INSERT INTO c VALUES (1, 1, 'read'); CREATE TABLE g(c); INSERT INTO g VALUES (1);";
@@ -206,7 +206,7 @@ async fn a_rebuild_that_seems_to_save_rows_loses_none() -> Result<()> {
 /// first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_child_that_is_read_through_a_view_keeps_its_rows() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_views");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_views");
     let family = "CREATE TABLE p(n PRIMARY KEY); CREATE TABLE t(n REFERENCES p ON DELETE CASCADE);
         INSERT INTO p VALUES (1); INSERT INTO t VALUES (1);
         CREATE VIEW v AS SELECT * FROM t; CREATE VIEW w AS SELECT * FROM v;
@@ -229,7 +229,7 @@ async fn a_child_that_is_read_through_a_view_keeps_its_rows() -> Result<()> {
 /// If such a pattern were ignored, the file that it means would run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_wrong_skip");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_wrong_skip");
     let files = [("1_a.sql", FIRST), ("2_demo.sql", SECOND), ("U3__c.sql", DOWN)];
     let dir = &folder(cluster, name, &files)?;
     let with_folder = format!("{dir}/2_demo.sql");
@@ -245,7 +245,7 @@ async fn a_skip_that_matches_nothing_is_refused() -> Result<()> {
 /// The name counts as that of a down file, even if the up file is missing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_down_file_does_not_run() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_lone_downgrade");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_lone_downgrade");
     for lone in ["2_b/downgrade.sql", "2_b/backward.sql", "2_b.dn.sql"] {
         let dir = &folder(cluster, name, &[("1_a.sql", FIRST), (lone, DOWN)])?;
         refused(&cluster.quire(&["migrate", name, dir])?, "that of a down file")?;
@@ -255,7 +255,7 @@ async fn a_lone_down_file_does_not_run() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_property_of_liquibase_without_a_value_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_property");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_property");
     let sql = "--liquibase formatted sql\nCREATE TABLE t AS SELECT '${owner}' AS n";
     let dir = &folder(cluster, name, &[("1_a.sql", sql)])?;
     refused(&cluster.quire(&["migrate", name, dir])?, "a property of Liquibase")?;
@@ -267,7 +267,7 @@ async fn a_property_of_liquibase_without_a_value_is_refused() -> Result<()> {
 /// drizzle writes the schema of an existing database into a comment.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_without_a_statement_is_named() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_commented");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_commented");
     let dir = &folder(cluster, name, &[("1_a.sql", "/*\nCREATE TABLE t(n);\n*/")])?;
     ensure!(run(cluster, &["migrate", name, dir])?.contains("applied, but it has no statement"));
     Ok(())
@@ -275,7 +275,7 @@ async fn a_file_without_a_statement_is_named() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_file_that_only_shares_a_number_warns() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_same_day");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_same_day");
     let dir = &folder(cluster, name, &[("1_sign_up.sql", FIRST), ("1_drill_down.sql", SECOND)])?;
     warned(&cluster.quire(&["migrate", name, dir])?, "1_drill_down.sql does not run")
 }
@@ -283,7 +283,7 @@ async fn a_down_file_that_only_shares_a_number_warns() -> Result<()> {
 /// An earlier file has saved the child rows, so the rebuild seems to need no cascade.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_doubled");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_doubled");
     let tables = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);
         CREATE TABLE t(n REFERENCES p ON DELETE CASCADE); INSERT INTO t VALUES (1);
         CREATE TABLE saved AS SELECT * FROM t;";
@@ -302,7 +302,7 @@ async fn a_rebuild_does_not_double_the_rows_that_it_keeps() -> Result<()> {
 /// The name of a file may also be read as the number of a directory, or fit its namesakes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_name_with_two_readings_skips_no_file() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_two_readings");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_two_readings");
     run(cluster, &["sql", "--create", name, "CREATE TABLE t AS SELECT 12 AS n"])?;
     let files = [
         ("1.0/01_a.sql", FIRST),

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use cluster_tests::commands::{refused_at_last, run};
 
 use super::{FIRST, SECOND, THIRD, TRACE, folder};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 
 const GOOSE: &str = "CREATE TABLE goose_db_version(id INTEGER PRIMARY KEY, version_id, is_applied, \
                      tstamp DEFAULT '2020-01-01 00:00:00');";
@@ -24,7 +24,7 @@ const HISTORIES: [(&str, &str); 4] = [
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_without_a_history_keeps_its_rows() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let adopts = "CREATE TABLE IF NOT EXISTS t(n);";
     for (at, (files, expected)) in (0..).zip([
         (["DROP TABLE IF EXISTS t; CREATE TABLE t(n);", ""], None),
@@ -50,7 +50,7 @@ async fn a_database_without_a_history_keeps_its_rows() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_the_other_tool_has_applied_since_does_not_run_again() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, (table, record)) in (0..).zip(HISTORIES) {
         let name = &format!("m_gained{at}");
         run(
@@ -76,7 +76,7 @@ async fn a_file_that_the_other_tool_has_applied_since_does_not_run_again() -> Re
 /// the time of each.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_numbers_of_merged_files_are_free() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let sample = include_str!("../../../../data/inherited-1.sql");
     let cases = HISTORIES.map(|history| (history, "")).into_iter();
     let cases = cases.chain([(HISTORIES[0], "DROP TABLE quire_inherited"), (HISTORIES[2], sample)]);
@@ -100,7 +100,7 @@ async fn the_numbers_of_merged_files_are_free() -> Result<()> {
 /// Each case has a folder, the words of its refusal, the option that they name, and its result.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_would_differ_from_the_folders_tool_is_refused() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let journal = |tags: &[&str]| {
         let entries =
             (0..).zip(tags).map(|(when, tag)| serde_json::json!({"tag": tag, "when": when}));
@@ -162,7 +162,7 @@ async fn a_run_that_would_differ_from_the_folders_tool_is_refused() -> Result<()
 /// Nothing names a tool here, and the last folder has the numbers of Ory Kratos.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plain_folder_runs_as_it_is() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let greets = &format!("{SECOND} CREATE TABLE mail AS SELECT 'Hello ${{name}}'");
     for (at, names) in (0..).zip([
         ["1_a.sql", "20240102120000_b.sql", "20240301_c.sql"],
@@ -178,7 +178,7 @@ async fn a_plain_folder_runs_as_it_is() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_of_liquibase_is_applied_when_all_its_changesets_are() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_changesets");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_changesets");
     let history = "CREATE TABLE DATABASECHANGELOG(ID, AUTHOR, FILENAME, ORDEREXECUTED)";
     let record = |id: u8, file: &str, sql: &str| {
         let row = format!("INSERT INTO DATABASECHANGELOG VALUES ({id}, 'a', 'db/{file}', {id})");

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 
 use super::{FIRST, SECOND, THIRD, TRACE, folder};
-use crate::cli::import::{CLUSTER, integer, state};
+use crate::cli::import::{ONE_NODE, integer, state};
 use cluster_tests::commands::{refused, run, warned};
 
 /// The database after the first two files.
@@ -53,7 +53,7 @@ fn files(names: &str) -> Vec<(&str, &str)> {
 /// A user imports a database, and forgets `--baseline`. The files must not run again on its data.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_run_names_the_baseline_of_each_tool() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let diesel = "CREATE TABLE __diesel_schema_migrations(version VARCHAR(50), run_on TIMESTAMP);
         INSERT INTO __diesel_schema_migrations(version) VALUES ('20240306170000'), ('20240313')";
     let sql_migrate = "CREATE TABLE gorp_migrations(id varchar(255), applied_at datetime);
@@ -114,7 +114,7 @@ async fn the_first_run_names_the_baseline_of_each_tool() -> Result<()> {
 /// No baseline is right for a history with a hole, a failed file, or a file that the folder lacks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_without_a_baseline_says_why() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, (history, names, cause)) in (0..).zip([
         (format!("{GOOSE}, (1, 1), (3, 1)"), PLAIN, "0003_c.sql is applied, but the earlier 0002"),
         (format!("{GOLANG_MIGRATE} (2, 1)"), PLAIN, "0002_b.sql has failed or is dirty"),
@@ -137,7 +137,7 @@ async fn a_history_without_a_baseline_says_why() -> Result<()> {
 /// A folder of seeds has its own table, and more files than the schema has applied.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let renamed = GOLANG_MIGRATE.replace("schema_migrations", "seed_migrations") + " (3, 0)";
     let goose = format!("{GOOSE}, (1, 1), (2, 1), (3, 1)");
     for (name, seeds) in [("m_seeds", renamed), ("m_seeds_goose", goose)] {
@@ -166,7 +166,7 @@ async fn two_tables_that_differ_imply_no_baseline() -> Result<()> {
 /// a raised baseline records the file.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_keeps_applied_files_from_running_again() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_twice");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_twice");
     let dir = &folder(cluster, name, &files(PLAIN)[..2])?;
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}, (1, 1), (2, 1)")])?;
     let before = state(cluster, name).await?;
@@ -189,7 +189,7 @@ async fn a_baseline_keeps_applied_files_from_running_again() -> Result<()> {
 /// without a warning.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_merged_folder_goes_on_after_its_baseline() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_merged");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_merged");
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {DBMATE} (1), (2), (50)")])?;
     let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
@@ -202,7 +202,7 @@ async fn a_merged_folder_goes_on_after_its_baseline() -> Result<()> {
 /// goose has only made its table, so nothing is applied, whatever the command line says.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_history_is_an_empty_database() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_unused");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_unused");
     run(cluster, &["sql", "--create", name, GOOSE])?;
     let dir = &folder(cluster, name, &[("1.sql", FIRST), ("2.sql", SECOND)])?;
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
@@ -213,7 +213,7 @@ async fn an_empty_history_is_an_empty_database() -> Result<()> {
 /// The application's own table looks a little like a history. The files run.
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_without_a_history_stop_no_file_that_leaves_them_alone() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_birds");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_birds");
     let birds = "CREATE TABLE migration(id, name); INSERT INTO migration VALUES (1, '1 stork');
         CREATE TABLE immigration(id); INSERT INTO immigration VALUES (1), (x'ff00');
         CREATE VIRTUAL TABLE notes USING fts5(text)";
@@ -227,7 +227,7 @@ async fn tables_without_a_history_stop_no_file_that_leaves_them_alone() -> Resul
 /// Flyway has applied a repeatable file, which would reset a row if it ran again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeatable_file_of_flyway_is_taken_over() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_repeated");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_repeated");
     let history = format!(
         "{TWO_APPLIED} {FLYWAY} ('1', 'SQL', 1);
          INSERT INTO flyway_schema_history VALUES (2, NULL, 'SQL', 'R__reset.sql', 1674690498, 1)"
@@ -244,7 +244,7 @@ async fn a_repeatable_file_of_flyway_is_taken_over() -> Result<()> {
 /// never run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_of_another_file_implies_no_baseline() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let flyway = format!(
         "{FLYWAY} ('1', 'SQL', 1), ('1.1', 'SQL', 1);
          UPDATE flyway_schema_history SET checksum = 938800604 WHERE version = '1.1'"
@@ -283,7 +283,7 @@ async fn a_history_of_another_file_implies_no_baseline() -> Result<()> {
 /// ran.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_skips_no_file_that_a_history_lacks() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let dir = &folder(cluster, "m_behind", &files(PLAIN)[..1])?;
     run(cluster, &["migrate", "m_behind", dir])?;
     let goose = format!("{AGAIN}; {GOOSE}, (1, 1)");
@@ -304,7 +304,7 @@ async fn a_baseline_skips_no_file_that_a_history_lacks() -> Result<()> {
 /// The user follows the advice for a dirty file: completes it by hand, or undoes it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dirty_file_is_completed_or_undone() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (baseline, trace) in [("1", 1), ("2", 12)] {
         let name = &format!("m_dirty{baseline}");
         let dir = &folder(cluster, name, &files(PLAIN))?;
@@ -320,7 +320,7 @@ async fn a_dirty_file_is_completed_or_undone() -> Result<()> {
 /// applied file again, or record a pending one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_highest_version_is_read_by_number() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let dir =
         &folder(cluster, "m_widths", &files("20240101_a.sql 20240102120000_b.sql 20240301_c.sql"))?;
     let all = format!("{GOLANG_MIGRATE} (20240102120000, 0)");
@@ -342,7 +342,7 @@ async fn a_highest_version_is_read_by_number() -> Result<()> {
 /// After a merge, a new file reaches goose's last number. It must run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_reused");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_reused");
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}, (1, 1), (2, 1)")])?;
     let dir = &folder(cluster, name, &[("1_all.sql", FIRST)])?;
     run(cluster, &["migrate", name, dir, "--baseline", "1"])?;
@@ -357,7 +357,7 @@ async fn a_number_in_an_old_history_may_mean_another_file() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
     const CHECKSUM_OF_SECOND: i32 = 938_800_604;
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let flyway = |checksum: i32| {
         format!(
             "{FLYWAY} ('1.1', 'SQL', 1); UPDATE flyway_schema_history SET checksum = {checksum}"
@@ -402,7 +402,7 @@ async fn a_history_refuses_a_later_file_that_it_identifies() -> Result<()> {
 /// in the first run or later.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_version_of_a_library_is_no_history() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let files = files("1.sql 2.sql 3.sql");
     for (table, version) in [("queue_migrations", "3"), ("queue_schema_migrations", "'3'")] {
         let name = &format!("m_{table}");
@@ -421,7 +421,7 @@ async fn the_version_of_a_library_is_no_history() -> Result<()> {
 /// The flag stays in a script. Something writes to a new database before its first migration.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let dir = &folder(cluster, "m_early", &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
 
     let events = include_str!("../../../../../crates/events/src/schema/sqlite.sql");
@@ -444,7 +444,7 @@ async fn a_baseline_needs_the_tables_of_its_files() -> Result<()> {
 /// goose has made its table, and applied nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_beside_an_empty_history_gets_a_warning() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_empty_history");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_empty_history");
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {GOOSE}")])?;
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
     let output = cluster.quire(&["migrate", name, dir, "--baseline", "2"])?;
@@ -455,7 +455,7 @@ async fn a_baseline_beside_an_empty_history_gets_a_warning() -> Result<()> {
 /// would delete a child row.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_keys_stay_off");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_keys_stay_off");
     let sql = "CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES(1);
         CREATE TABLE c(p REFERENCES p ON DELETE CASCADE); INSERT INTO c VALUES(1);
         PRAGMA foreign_keys = ON; REPLACE INTO p VALUES(1);";
@@ -469,7 +469,7 @@ async fn no_file_switches_foreign_keys_on_against_the_flag() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_over_an_edited_file_warns() -> Result<()> {
     const OF_FIRST: &str = "5d4bd4c647fd0ec7987b4c0f9817570a384ff578636f5f5304658aa3d6a026b0";
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let other = "f".repeat(64);
     let drizzle = format!("{DRIZZLE} ('{OF_FIRST}', 1708710681721), ('{other}', 1709144284383)");
     let prisma = format!(
@@ -493,7 +493,7 @@ async fn a_baseline_over_an_edited_file_warns() -> Result<()> {
 /// After a merge, two entries of the journal have one time. The advice would have skipped the second.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_checksum_tells_apart_two_files_of_one_time() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_one_time");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_one_time");
     let history = format!(
         "{TWO_APPLIED} {DRIZZLE} ('x', 1708710681721),
          ('f8b39cce999632330f815620d891cad339e6fcd2dd63616aad8981236753bfed', 1709144284383)"
@@ -510,7 +510,7 @@ async fn the_checksum_tells_apart_two_files_of_one_time() -> Result<()> {
 /// again.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_renumbered");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_renumbered");
     let history = format!(
         "{TWO_APPLIED} {PRISMA}, ('20230101000000_b', 5, NULL);
          ALTER TABLE _prisma_migrations
@@ -525,7 +525,7 @@ async fn a_renumbered_file_of_prisma_counts_as_applied() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pending_file_with_an_applied_checksum_implies_no_baseline() -> Result<()> {
     const CHECKSUM_OF_THIRD: i32 = 787_465_373;
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (name, rows) in [
         ("m_twin", "('1.0.5', 'SQL', 1), ('1.1', 'SQL', 1)"),
         ("m_repaired_away", "('1.1', 'SQL', 1), ('2', 'SQL', 1), ('2', 'DELETE', 1)"),
@@ -549,7 +549,7 @@ async fn a_pending_file_with_an_applied_checksum_implies_no_baseline() -> Result
 /// A project has left its old files to the old tool. Its new folder needs no baseline.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_folder_that_begins_after_a_history_runs() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (name, history) in [
         ("m_after_goose", format!("{GOOSE}, (1, 1), (2, 1)")),
         ("m_after_golang", format!("{GOLANG_MIGRATE} (2, 0)")),
@@ -566,7 +566,7 @@ async fn a_folder_that_begins_after_a_history_runs() -> Result<()> {
 /// drizzle's history cannot have a handwritten file. A baseline covers it all the same.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_outside_the_journal_is_no_hole() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_no_hole");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_no_hole");
     let history = format!("{TWO_APPLIED} {DRIZZLE} ('x', 1708710681721), ('y', 1709144284383)");
     run(cluster, &["sql", "--create", name, &history])?;
     let mut files = files(PLAIN);
@@ -579,7 +579,7 @@ async fn a_file_outside_the_journal_is_no_hole() -> Result<()> {
 /// A kept baseline records a late file that dbmate has applied, but no second file with a number.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_kept_baseline_covers_only_what_the_tool_has_applied() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_kept");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_kept");
     run(cluster, &["sql", "--create", name, &format!("{TWO_APPLIED} {DBMATE} (1), (2), (3)")])?;
     let files = [("1_a.sql", FIRST), ("3_c.sql", ""), ("2_b.sql", SECOND), ("3_d.sql", THIRD)];
     for count in 2..=4 {

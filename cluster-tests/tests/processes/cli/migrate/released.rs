@@ -5,14 +5,14 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder, states};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 use cluster_tests::commands::{refused, run, warned};
 
 /// One file leaves a child table without its parent, and a later one repairs that. The folder must
 /// still be able to create a database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_later_file_may_repair_a_foreign_key() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let tables = "CREATE TABLE item(id INTEGER PRIMARY KEY);
         CREATE TABLE photo(item REFERENCES item ON DELETE CASCADE);";
     let rows = "INSERT INTO item VALUES (7); INSERT INTO photo VALUES (7);";
@@ -40,7 +40,7 @@ async fn a_later_file_may_repair_a_foreign_key() -> Result<()> {
 /// but the new one must be reported.
 #[tokio::test(flavor = "multi_thread")]
 async fn old_orphans_hide_no_new_one() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_orphans");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_orphans");
     let tables = "CREATE TABLE p(n PRIMARY KEY); CREATE TABLE t(n REFERENCES p);
         INSERT INTO p VALUES (1); INSERT INTO t VALUES (1), (8), (9)";
     let dir = &folder(cluster, name, &[("1.sql", tables)])?;
@@ -57,7 +57,7 @@ async fn old_orphans_hide_no_new_one() -> Result<()> {
 /// The files were written for SQLite's default, and insert a child before its parent.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_can_run_without_foreign_keys() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_no_keys");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_no_keys");
     let tables = "CREATE TABLE p(n PRIMARY KEY); CREATE TABLE t(n REFERENCES p)";
     let seeds = "INSERT INTO t VALUES (5); INSERT INTO p VALUES (5)";
     let dir = &folder(cluster, name, &[("1.sql", tables), ("2.sql", seeds)])?;
@@ -70,7 +70,7 @@ async fn files_can_run_without_foreign_keys() -> Result<()> {
 /// Each of these forms is usual with some tool.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_statements_of_other_tools_are_accepted() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_forms");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_forms");
     let dir = &folder(cluster, name, &[("1.sql", FIRST)])?;
     for (number, (text, warning)) in (2..).zip([
         (
@@ -100,7 +100,7 @@ async fn the_statements_of_other_tools_are_accepted() -> Result<()> {
 /// January.
 #[tokio::test(flavor = "multi_thread")]
 async fn dates_of_different_widths_are_ordered_as_dates() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, names) in (0..).zip([
         "20240101_a.sql 20240102120000_b.sql 20240301_c.sql",
         "1_a.sql 20240102120000_b.sql 202401021300_c.sql",
@@ -131,7 +131,7 @@ async fn dates_of_different_widths_are_ordered_as_dates() -> Result<()> {
 /// Two branches of a drizzle project each made a file with the next number.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_journal");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_journal");
     let journal = r#"{"entries": [{"when": 1, "tag": "0000_a"}, {"when": 2, "tag": "0001_z"},
         {"when": 3, "tag": "0001_c"}]}"#;
     let files = [("meta/_journal.json", journal), ("0000_a.sql", FIRST), ("0001_z.sql", SECOND)];
@@ -148,7 +148,7 @@ async fn the_journal_of_drizzle_orders_files_with_one_number() -> Result<()> {
 /// Flyway also runs the files in directories. They must not be left out with a mere "up to date".
 #[tokio::test(flavor = "multi_thread")]
 async fn files_in_a_directory_run_or_are_named() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_nested");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_nested");
     let files = [
         ("V1__a.sql", FIRST),
         ("release-2/x/V2__b.sql", SECOND),
@@ -179,7 +179,7 @@ async fn files_in_a_directory_run_or_are_named() -> Result<()> {
 /// goose has run a migration in Go. With a baseline after it, the folder is accepted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_baseline_covers_a_migration_in_another_language() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_go");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_go");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.go", ""), ("3_c.sql", THIRD)])?;
     run(cluster, &["sql", "--create", name, "CREATE TABLE t AS SELECT 12 AS n"])?;
     refused(&cluster.quire(&["migrate", name, dir, "--baseline", "1"])?, "2_b.go has a number")?;
@@ -198,7 +198,7 @@ async fn a_baseline_covers_a_migration_in_another_language() -> Result<()> {
 /// Flyway's `R__` files run after the others, and again after each change.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeatable_file_runs_when_it_has_changed() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_repeatable");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_repeatable");
     let dir = &folder(cluster, name, &[("V1__a.sql", FIRST), ("R__view.sql", SECOND)])?;
     for _ in 0..2 {
         run(cluster, &["migrate", name, dir])?;
@@ -215,7 +215,7 @@ async fn a_repeatable_file_runs_when_it_has_changed() -> Result<()> {
 /// Databases have this history. Never change the sample.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_history_of_format_2_is_read() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_stored_2");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_stored_2");
     let sample = "CREATE TABLE quire_migrations(file TEXT PRIMARY KEY NOT NULL,
             digest TEXT NOT NULL, applied_at INTEGER NOT NULL, format INTEGER NOT NULL);
         INSERT INTO quire_migrations VALUES ('1_a.go', '', 86400, 2),
@@ -230,7 +230,7 @@ async fn a_history_of_format_2_is_read() -> Result<()> {
 /// silently.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_placeholder_is_filled_or_named() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_placeholder");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_placeholder");
     let bare = ("V1__a.sql", "CREATE TABLE t AS SELECT ${first-n} AS n -- ${unused}");
     let quoted = ("V2__b.sql", "-- +goose ENVSUB ON\nUPDATE t SET n = n + '${N}'");
     let text = ("V3__c.sql", "UPDATE t SET n = n + length('${x}')");
@@ -256,7 +256,7 @@ async fn a_placeholder_is_filled_or_named() -> Result<()> {
 /// Released files have comments that leave a doubt. The user follows the message, and edits none.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_settled");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_settled");
     let sections = format!("-- +dbx Up\n{SECOND}\n-- +dbx Down\n{DOWN}");
     let prose = format!("-- round up\nSELECT 1;\n-- round down\n{THIRD}");
     let dir = &folder(cluster, name, &[("1.sql", FIRST), ("2.sql", &sections), ("3.sql", &prose)])?;
@@ -279,7 +279,7 @@ async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
 /// A wrong line in `down-sections` would cut the WHERE off a statement.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_down_section_cannot_begin_inside_a_statement() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_cut");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_cut");
     let second = ("2.sql", "DELETE FROM t\nWHERE n < 0;\nDROP TABLE t;\n");
     let dir = &folder(cluster, name, &[("1.sql", FIRST), second, ("down-sections", "2.sql 2")])?;
     refused(&cluster.quire(&["migrate", name, dir])?, "inside a statement")?;
@@ -293,7 +293,7 @@ async fn a_down_section_cannot_begin_inside_a_statement() -> Result<()> {
 /// its value.
 #[tokio::test(flavor = "multi_thread")]
 async fn down_directories_do_not_run_and_an_unused_value_is_named() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_rollbacks");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_rollbacks");
     let files = [
         ("1_a.sql", "CREATE TABLE t AS SELECT length('${o}') AS n"),
         ("run-as-written", "1_a.sql"),
@@ -309,7 +309,7 @@ async fn down_directories_do_not_run_and_an_unused_value_is_named() -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_that_may_hold_down_files_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_numbered_down");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_numbered_down");
     for down in ["03_down", "9_data_rollback", "3.0/rollback_scripts"] {
         let file = format!("{down}/4_a.sql");
         let files = [("01_up/1_a.sql", FIRST), ("02_revert_b/up.sql", SECOND), (&file, DOWN)];

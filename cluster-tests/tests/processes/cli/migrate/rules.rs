@@ -3,13 +3,13 @@
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, TRACE, folder};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 use cluster_tests::commands::{refused, run, warned};
 
 /// A file with a number of its own runs, without a warning. Only its down section does not.
 #[tokio::test(flavor = "multi_thread")]
 async fn words_refuse_no_file() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, (file, text)) in (0..).zip([
         ("2_thumbs_down.sql", "SELECT 1;\n-- Earlier versions, kept for rollback\n$"),
         ("2_revert_1.sql", "CREATE INDEX i ON t(n); $\n-- Tear down the helper\nDROP INDEX i;"),
@@ -32,7 +32,7 @@ async fn words_refuse_no_file() -> Result<()> {
 /// The other files of the folder show that these names may be those of down files.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubtful_down_file_is_refused() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_doubtful_down");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_doubtful_down");
     for [first, second, down] in [
         ["1_a_up.sql", "1_a_down.sql", "2_b_down.sql"],
         ["1/1_a.sql", "2/1_b.sql", "2/rollback_b.sql"],
@@ -48,7 +48,7 @@ async fn a_doubtful_down_file_is_refused() -> Result<()> {
 /// A changeset runs if Liquibase would run it on SQLite, and is refused otherwise.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_condition_of_liquibase_that_holds_refuses_nothing() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let migrate = |name: &str, condition: &str| {
         let sql =
             format!("--liquibase formatted sql\n{FIRST}--changeset a:2 {condition}\n{SECOND}");
@@ -73,7 +73,7 @@ async fn a_condition_of_liquibase_that_holds_refuses_nothing() -> Result<()> {
 /// A rebuild saves the child rows and puts them back. Their triggers refill the full-text index.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refill_may_fire_triggers_that_lose_nothing() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_refill_index");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_refill_index");
     let tables = "CREATE TABLE p(id INTEGER PRIMARY KEY);
         CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE);
         CREATE VIRTUAL TABLE f USING fts5(x);

@@ -5,13 +5,13 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use super::{DOWN, FIRST, SECOND, THIRD, TRACE, folder, states};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 use cluster_tests::commands::{refused, run, warned};
 
 /// A branch brings an older file. It runs once, even below a baseline that the script has kept.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_late_file_runs_out_of_order() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_late");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_late");
     let taken_over = "CREATE TABLE t AS SELECT 13 AS n;
         CREATE TABLE schema_migrations AS SELECT 3 AS version, 0 AS dirty";
     run(cluster, &["sql", "--create", name, taken_over])?;
@@ -35,7 +35,7 @@ async fn a_late_file_runs_out_of_order() -> Result<()> {
 /// but a renamed file still does not run again.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_older_folder_of_a_rollback_passes() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_rolled_back");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_rolled_back");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
     let command = ["migrate", name, dir, "--allow-newer"];
     run(cluster, &command)?;
@@ -55,7 +55,7 @@ async fn the_older_folder_of_a_rollback_passes() -> Result<()> {
 /// A repair accepts an edit. It runs nothing, and never records a file that has not run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repair_accepts_only_the_edits_of_applied_files() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "edited_a");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "edited_a");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
     let repair = ["migrate", "repair", name, dir];
     refused(&cluster.quire(&repair)?, "does not exist")?;
@@ -88,7 +88,7 @@ async fn a_repair_accepts_only_the_edits_of_applied_files() -> Result<()> {
 /// Files run by number, and then by name, without a warning.
 #[tokio::test(flavor = "multi_thread")]
 async fn names_order_the_files_with_one_number() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     for (at, names) in (0..).zip([
         "0001_a.sql 0002_users.sql 0002_users_index.sql",
         "1_a.sql 1_part1.sql 1_part2.sql",
@@ -108,7 +108,7 @@ async fn names_order_the_files_with_one_number() -> Result<()> {
 /// A new file never passes for the applied one with its number, and neither repeats nor undoes it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_file_with_a_number_is_told_from_the_first() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_second");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_second");
     let dir = &folder(cluster, name, &[("1_a.sql", FIRST), ("2_b.sql", SECOND)])?;
     let command = ["migrate", name, dir, "--out-of-order"];
     run(cluster, &command)?;
@@ -131,7 +131,7 @@ async fn a_second_file_with_a_number_is_told_from_the_first() -> Result<()> {
 /// Two new files with one number may undo each other. Either advice of one message settles that.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_message_settles_a_shared_number() -> Result<()> {
-    let cluster = &*CLUSTER.get().await?;
+    let cluster = &*ONE_NODE.get().await?;
     let pairs = [["2_create_b.sql", "2_drop_b.sql"], ["2_b/next.sql", "2_b/prev.sql"]];
     for (at, [one, other]) in pairs.into_iter().enumerate() {
         let name = &format!("m_settled{at}");
@@ -154,7 +154,7 @@ async fn one_message_settles_a_shared_number() -> Result<()> {
 /// Handwritten files beside drizzle's run once they are listed, and an archive stays unused. Each kind gets one line.
 #[tokio::test(flavor = "multi_thread")]
 async fn leftovers_stop_no_run() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "m_leftovers");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "m_leftovers");
     let files = [
         ("meta/_journal.json", r#"{"entries": [{"when": 1, "tag": "1_a"}]}"#),
         ("1_a.sql", FIRST),
@@ -180,7 +180,7 @@ async fn leftovers_stop_no_run() -> Result<()> {
 /// libSQL's ALTER COLUMN keeps rows, children, triggers and the counter, and foreign keys stay on.
 #[tokio::test(flavor = "multi_thread")]
 async fn alter_column_runs_in_a_file() -> Result<()> {
-    let (cluster, name) = (&*CLUSTER.get().await?, "altered_a");
+    let (cluster, name) = (&*ONE_NODE.get().await?, "altered_a");
     let tables = "CREATE TABLE p(id INTEGER PRIMARY KEY AUTOINCREMENT, a text);
         CREATE TABLE c(p REFERENCES p ON DELETE CASCADE, k DEFAULT 9, PRIMARY KEY(k, p));
         CREATE TRIGGER born AFTER INSERT ON p BEGIN INSERT INTO c(p) VALUES (new.id); END;

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
+use cluster_tests::tier::size;
 use cluster_tests::{Cluster, Options, PATIENCE, wait_for};
 use quire_client::{Client, Database, Options as ClientOptions, ReadLevel, SchemaStatus, Value};
 use tokio::task::JoinHandle;
@@ -268,7 +269,7 @@ impl Writer {
                 written.with_context(|| format!("row {n}"))?;
                 to.lock().map_err(|_| anyhow!("a test failed"))?.push(n);
                 // Pauses like a client that also has other work.
-                tokio::time::sleep(Duration::from_millis(3)).await;
+                tokio::time::sleep(Duration::from_millis(size(25, 3, 3))).await;
             }
             Ok(())
         });

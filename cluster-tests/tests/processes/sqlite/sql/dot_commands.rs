@@ -8,13 +8,13 @@ use cluster_tests::commands::{printed, refused, run};
 use cluster_tests::program;
 
 use super::shell::{shell, write};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 
 const MODES: &str = "list tabs column box markdown line json quote insert html table csv jsonl";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_have_the_layouts_of_sqlite3() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     run(&cluster, &["sql", "layouts", "CREATE VIEW v(a, b) AS VALUES (1, 'it''s'), (2.5, NULL)"])?;
     for (settings, expected) in [
         (".mode list", "1|it's\n2.5|\n"),
@@ -59,7 +59,7 @@ async fn results_have_the_layouts_of_sqlite3() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn formulas_are_guarded_on_request() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let query = "SELECT '=1+1' AS [@a], '''-a' b, -1 c, '''x' d, char(9) e";
     let exact = "@a,b,c,d,e\r\n=1+1,'-a,-1,'x,\"\t\"\r\n";
     let guarded = "'@a,b,c,d,e\r\n'=1+1,''-a,-1,'x,\"'\t\"\r\n";
@@ -77,7 +77,7 @@ async fn formulas_are_guarded_on_request() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn results_go_to_files_and_programs() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let [once, all] = ["only once.txt", "all.txt"].map(|name| cluster.scratch(name));
     let two = write(&cluster, "two-results.sql", "SELECT 1; SELECT 2")?;
     let script = format!(
@@ -102,7 +102,7 @@ async fn parameters_are_bound_and_a_script_may_continue_after_errors() -> Result
         .param set ?1 'two words'\n.bail off\nCREATE TABLE t(a); CREATE UNIQUE INDEX i ON t(a);
         INSERT INTO t VALUES (:a); INSERT INTO t VALUES (42); INSERT INTO t VALUES (@b);
         SELECT ?, $unset, a FROM t;\n.param unset :a\n.param list\n.param clear\nSELECT @b;\n.ind t";
-    let output = CLUSTER.get().await?.quire(&["sql", "--create", "bound", script])?;
+    let output = ONE_NODE.get().await?.quire(&["sql", "--create", "bound", script])?;
     let expected =
         "'two words',NULL,42\n'two words',NULL,'007'\n?1 'two words'\n@b '007'\nNULL\ni\n";
     assert_eq!(str::from_utf8(&output.stdout)?, expected);
@@ -111,7 +111,7 @@ async fn parameters_are_bound_and_a_script_may_continue_after_errors() -> Result
 
 #[tokio::test(flavor = "multi_thread")]
 async fn open_loses_no_database_and_no_transaction() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let script = "CREATE TABLE a(x);\n.open opened-b\nCREATE TABLE b(x);\n.tables
         .open --new opened-c\n.tables\n.open opened-a\n.tables";
     assert_eq!(run(&cluster, &["sql", "opened-a", script])?, "b\na\n");
@@ -131,7 +131,7 @@ async fn open_loses_no_database_and_no_transaction() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_may_be_saved_in_any_usual_form() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     run(&cluster, &["database", "create", "saved"])?;
     let (text, path) = (".mode list\nSELECT 'é';\nWRONG;\n", cluster.scratch("saved.sql"));
     let marked = format!("\u{feff}{}", text.replace('\n', " \r\n"));
@@ -158,7 +158,7 @@ async fn a_script_may_be_saved_in_any_usual_form() -> Result<()> {
 #[cfg_attr(lacks = "script", ignore = "needs script")]
 async fn stored_text_never_controls_a_terminal() -> Result<()> {
     const ODD: &str = "a\x1b[2J\u{9b}\x07\rz";
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let create =
         format!("CREATE TABLE '{ODD}'('{ODD}' UNIQUE); INSERT INTO '{ODD}' VALUES ('{ODD}')");
     run(&cluster, &["sql", "steering", &create])?;

@@ -15,7 +15,7 @@ use rusqlite::Connection;
 use rusqlite::types::Value;
 
 use super::shell::{shell, write};
-use crate::cli::import::{CLUSTER, integer};
+use crate::cli::import::{ONE_NODE, integer};
 
 const SCHEMA: &str = r#"PRAGMA user_version = 7; PRAGMA application_id = -5;
     CREATE TABLE v(plain, flag BOOLEAN, day DATETIME, real REAL, text TEXT);
@@ -114,7 +114,7 @@ fn dumped(cluster: &Cluster, name: &str, start: &str) -> Result<(String, String)
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_values_and_schemas_come_back_equal() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let utf16 = "PRAGMA encoding = 'UTF-16be'";
     for (name, start) in [("dumped", ""), ("dumped-16", utf16), ("dumped-virtual", VIRTUAL)] {
         let (original, dump) = dumped(&cluster, name, start)?;
@@ -138,7 +138,7 @@ async fn any_values_and_schemas_come_back_equal() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
 async fn sqlite3_loads_a_dump() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let (original, dump) = dumped(&cluster, "dumped-stock", VIRTUAL)?;
     let copy = cluster.scratch("dumped-stock-copy.db");
     printed(&Command::new("sqlite3").args(["-bail", &copy]).stdin(File::open(dump)?).output()?)?;
@@ -148,7 +148,7 @@ async fn sqlite3_loads_a_dump() -> Result<()> {
 /// A slow reader holds up a dump, while another client writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_shows_one_version_and_blocks_no_writer() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let sql = |text: &str| run(&cluster, &["sql", "dumped-busy", text]);
     sql("CREATE TABLE a AS SELECT zeroblob(200000); CREATE TABLE b AS SELECT 'old' x")?;
     let mut child = shell(&cluster, "dumped-busy")?.arg(".dump").stdout(Stdio::piped()).spawn()?;
@@ -165,7 +165,7 @@ async fn a_dump_shows_one_version_and_blocks_no_writer() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_dump_loads_and_a_failed_one_does_not() -> Result<()> {
-    let cluster = CLUSTER.get().await?;
+    let cluster = ONE_NODE.get().await?;
     let empty = run(&cluster, &["sql", "--create", "dumped-empty", ".dump"])?;
     run(&cluster, &["import", "dumped-empty-2", &write(&cluster, "dumped-empty.sql", &empty)?])?;
     let failed = cluster.quire(&["sql", "dumped-empty", ".dump typo"])?;

@@ -116,3 +116,29 @@ pub struct SlowStatement {
     pub seconds: f64,
     pub statement: String,
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_leader_is_understood() {
+        let answer = json!({
+            "node": 2, "cluster": null, "term": 7, "leader": null,
+            "members": [{
+                "id": 2, "address": "a:1", "role": "voter",
+                "lag_entries": null, "answered_seconds": null,
+            }],
+            "trouble": "it knows no leader", "warnings": [], "unreachable": null,
+            "roles": { "automatic": true, "voters": 3, "standbys": 3 },
+            "access": "open", "authorities": [], "disk_free_bytes": 0, "of_a_later_release": 1,
+        });
+
+        let cluster = ClusterState::deserialize(&answer).unwrap();
+
+        assert!(!cluster.is_from_leader());
+        assert_eq!(cluster.members[0].lag_entries, None);
+    }
+}

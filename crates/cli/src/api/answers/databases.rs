@@ -146,3 +146,14 @@ mod seconds {
         Duration::try_from_secs_f64(f64::deserialize(from)?).map_err(D::Error::custom)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A node before 0.17 lists only names. Its databases must not seem to be gone.
+    #[test]
+    fn a_page_without_details_is_no_empty_page() {
+        assert!(serde_json::from_str::<DatabasePage>(r#"{"databases": ["shop"]}"#).is_err());
+    }
+}
