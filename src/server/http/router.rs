@@ -27,7 +27,7 @@ pub(super) type Route = (String, Vec<Operation>);
 type Responding = BoxFuture<'static, Response>;
 
 /// One method of a path. Its handler's type is erased at once. Otherwise the compiler would prove
-/// for each of axum's layers that the handler's future is `Send`, which doubles the node's build.
+/// for each of axum's layers that the handler's future is `Send`, which slows the node's build.
 pub(super) struct Operation {
     traits: Traits,
     method: MethodFilter,

@@ -33,7 +33,7 @@ use crate::protocols::{Events, Http};
 /// The tests of backups and of whole databases use this cluster, too.
 pub static CLUSTER: Shared = Shared::new(|| Options::new(3));
 
-/// For the tests that only vary an input. A write costs them a quarter of what three nodes do.
+/// For the tests that only vary an input. They need no replication.
 pub static ONE_NODE: Shared = Shared::new(|| Options::new(1));
 
 /// Creates a table of about 30 pages. The sum of its column `n` is 1,000.
