@@ -11,6 +11,7 @@
 //! *Invariant*: only processes started here get signals, each by its own id. Dropping the
 //! [`Cluster`] ends all of them. If a test fails, the end of each node's log is printed.
 
+mod admission;
 pub mod chaos;
 pub mod check;
 pub mod commands;
@@ -39,17 +40,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use quire_client::{self, Client, NodeInfo};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::chaos::relay::Relay;
 pub use ports::{free_address, free_ports};
 pub use program::program;
 pub use wait::{PATIENCE, wait_for};
-
-/// Limit of clusters that one test program runs at a time. More would overload the machine.
-const CLUSTERS_MAX: usize = 4;
-
-static PLACES: Semaphore = Semaphore::const_new(CLUSTERS_MAX);
 
 /// Bytes of a node's log that are printed when a test fails.
 const LOG_TAIL_BYTES: usize = 8 << 10;
@@ -123,7 +118,10 @@ impl Shared {
         if let Some(cluster) = running.upgrade() {
             return Ok(cluster);
         }
-        let cluster = Arc::new(Cluster::start_with((self.options)()).await?);
+        // It takes no permit, because its tests may go on to wait for one.
+        let mut cluster = Cluster::launch((self.options)())?;
+        cluster.wait_for_members().await?;
+        let cluster = Arc::new(cluster);
         *running = Arc::downgrade(&cluster);
         Ok(cluster)
     }
@@ -134,9 +132,8 @@ pub struct Cluster {
     options: Options,
     dir: Option<tempfile::TempDir>,
     nodes: Vec<Node>,
-    /// One of the [`CLUSTERS_MAX`] permits to run a cluster. `None` if the test called
-    /// [`Cluster::launch`] directly.
-    place: Option<SemaphorePermit<'static>>,
+    /// `None` for a shared cluster, and if the test has called [`Cluster::launch`].
+    permit: Option<admission::Permit>,
 }
 
 struct Node {
@@ -166,9 +163,9 @@ impl Cluster {
 
     /// Starts a cluster with options, and waits like [`Cluster::start`].
     pub async fn start_with(options: Options) -> Result<Cluster> {
-        let place = PLACES.acquire().await?;
+        let permit = admission::admit(options.nodes).await?;
         let mut cluster = Cluster::launch(options)?;
-        cluster.place = Some(place);
+        cluster.permit = Some(permit);
         cluster.wait_for_members().await?;
         Ok(cluster)
     }
@@ -193,7 +190,7 @@ impl Cluster {
             Node::new(id, format!("127.0.0.1:{port}"), dir.path(), relay)
         };
         let nodes = (1..).zip(free_ports(options.nodes)?).map(node).collect::<Result<_>>()?;
-        let mut cluster = Cluster { options, dir: Some(dir), nodes, place: None };
+        let mut cluster = Cluster { options, dir: Some(dir), nodes, permit: None };
         for id in 1..=cluster.options.nodes {
             cluster.restart(id)?;
         }

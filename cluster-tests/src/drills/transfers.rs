@@ -180,9 +180,7 @@ pub async fn backup_restored() -> Result<()> {
 }
 
 async fn restore_on_an_empty_cluster(dir: &str, stock_digest: u128) -> Result<()> {
-    // The drill has one of the few places for clusters already, and must not wait for another.
-    let empty = Cluster::launch(Options::new(3))?;
-    empty.wait_for_roles("VVV").await?;
+    let empty = Cluster::start(3).await?;
     let output = empty.quire(&["restore", "--all", dir])?;
     ensure!(output.status.success(), "{output:?}");
     let client = empty.client()?;

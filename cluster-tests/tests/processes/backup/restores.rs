@@ -106,13 +106,6 @@ async fn start_with_shop(options: Options, rows: &[i64]) -> Result<(Cluster, Str
     Ok((cluster, place))
 }
 
-/// Starts a further cluster. The test has one of the few places for clusters already.
-async fn start_another() -> Result<Cluster> {
-    let cluster = Cluster::launch(Options::new(1))?;
-    cluster.wait_for_roles("V").await?;
-    Ok(cluster)
-}
-
 /// Starts the node again, and waits until its archives have all commits.
 async fn restart(cluster: &mut Cluster) -> Result<()> {
     cluster.restart(1)?;

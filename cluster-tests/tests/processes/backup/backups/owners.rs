@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{refused, run, warned};
-use cluster_tests::{Cluster, Options, file_names, wait_for};
+use cluster_tests::{Cluster, file_names, wait_for};
 use serde_json::Value;
 
 use super::store::damage;
@@ -18,13 +18,6 @@ const N: &str = "SELECT n FROM t";
 async fn start_with_shop(n: i64) -> Result<Cluster> {
     let cluster = Cluster::start(1).await?;
     run(&cluster, &["sql", "--create", "shop", &format!("CREATE TABLE t AS SELECT {n} AS n")])?;
-    Ok(cluster)
-}
-
-/// Starts a further cluster. The test has one of the few places for clusters already.
-async fn start_another() -> Result<Cluster> {
-    let cluster = Cluster::launch(Options::new(1))?;
-    cluster.wait_for_roles("V").await?;
     Ok(cluster)
 }
 
@@ -60,7 +53,7 @@ fn remove_name(path: &str) -> Result<()> {
 /// A staging cluster gets the schedule of production. It must leave production's backups alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_clusters_share_a_directory() -> Result<()> {
-    let (first, second) = (start_with_shop(1).await?, start_another().await?);
+    let (first, second) = (start_with_shop(1).await?, Cluster::start(1).await?);
     let to = first.scratch("shared");
     run(&first, &["cluster", "name", "production"])?;
     run(&first, &["backup", "shop", &to])?;
@@ -77,7 +70,7 @@ async fn two_clusters_share_a_directory() -> Result<()> {
     fails(&second, &["restore", "--replace", "shop", &to], "the cluster production, with shop")?;
     run(&second, &["restore", "--replace", "shop", &to, "--from-cluster", "production"])?;
     assert_eq!(integer(&second, "shop", N).await?, 1);
-    let third = start_another().await?;
+    let third = Cluster::start(1).await?;
     fails(&third, &["restore", "shop", &to], "choose from --from-cluster")?;
     fails(&third, &["restore", "--all", &to], "choose from --from-cluster")?;
     fails(&third, &["restore", "--all", &to, "--from-cluster", "typo"], "none of typo")?;
@@ -111,7 +104,7 @@ async fn a_doubtful_backup_is_named_and_the_others_are_restored() -> Result<()> 
     damage(&mut bytes);
     fs::write(&books, bytes)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     fails(&new, &["restore", "shop", &to], &last)?;
     fails(&new, &["restore", "--all", &to, "--dry-run"], "1 database would be restored")?;
     assert_eq!(new.client()?.databases().await?.len(), 0);

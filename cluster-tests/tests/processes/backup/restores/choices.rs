@@ -17,7 +17,7 @@ async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() ->
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     create(&new, "shop", []).await?;
     run(&new, &format!("archive on shop {place}"))?;
     for command in [format!("shop {place}"), "shop".to_owned(), format!("--all {place}")] {
@@ -52,7 +52,7 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
     staging.kill(1)?;
     production.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("restore shop {place} --as-of latest"), 1, &["two copies"])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     let said = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
@@ -92,7 +92,7 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     // By the wrong clock, the first line still had its first row then.
     let now = moment().await;
     says(&cluster, &format!("restore shop --as-of {now} --into d"), 1, &["clock was set back"])?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of {now} --no-archives");
     let said = says(&new, &all, 1, &["shop: ", "clock was set back"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
@@ -235,7 +235,7 @@ async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
     run(&staging, &format!("backup shop {place}"))?;
     settle(&staging).await?;
 
-    let production = start_another().await?;
+    let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [1]).await?;
     create(&production, "books", [7]).await?;
@@ -256,7 +256,7 @@ async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
 async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> Result<()> {
     let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
     run(&staging, &format!("backup shop {place}"))?;
-    let production = start_another().await?;
+    let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [1]).await?;
 
@@ -273,7 +273,7 @@ async fn another_archive_replaces_nothing_of_a_named_cluster() -> Result<()> {
     run(&staging, "cluster name staging")?;
     settle(&staging).await?;
 
-    let production = start_another().await?;
+    let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [2]).await?;
     let one = format!("restore shop {place} --as-of latest --replace");
@@ -309,7 +309,7 @@ async fn a_cluster_that_does_not_answer_is_not_taken_for_a_nameless_one() -> Res
     let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
     run(&staging, &format!("backup shop {place}"))?;
     settle(&staging).await?;
-    let production = start_another().await?;
+    let production = Cluster::start(1).await?;
     run(&production, "cluster name production")?;
     create(&production, "shop", [2]).await?;
 
@@ -350,7 +350,7 @@ async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
     let second = directory(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let aside = old.scratch("aside");
     fs::rename(&second, &aside)?;
     says(&new, &format!("archive verify shop {place}"), 1, &["only an earlier one"])?;
@@ -378,7 +378,7 @@ async fn new_writes_do_not_hide_what_a_recovery_has_lost() -> Result<()> {
     fs::rename(survivor, cluster.dir(1))?;
 
     // The second recovery loses nothing, and must not hide the loss of the first.
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     for _ in 0..2 {
         recover(&mut cluster).await?;
@@ -403,7 +403,7 @@ async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
     let time = moment().await;
     cluster.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let restore = format!("restore shop {place} --as-of {time}");
     says(&new, &restore, 1, &["clock was set back", "--as-of 2", "--as-of 3"]).map(drop)
 }
@@ -437,7 +437,7 @@ async fn the_line_from_before_a_recovery_does_not_stand_for_a_lost_one() -> Resu
         fs::remove_file(file)?;
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let said = says(&new, &format!("restore shop {place} --as-of latest"), 1, &["outdated", &id])?;
     run(&new, &format!("restore shop {place} {}", option(&said, "shop of")?))?;
     assert_eq!(rows(&new, "shop").await?, [1]);

@@ -16,7 +16,7 @@ async fn sound_databases_come_back_whatever_else_is_lost() -> Result<()> {
         remove_files(&place, part)?;
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest");
     let causes = [
         "error: books: the file",
@@ -44,7 +44,7 @@ async fn a_database_without_an_archive_is_named() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let one = format!("restore shop {place} --as-of latest");
     says(&new, &one, 1, &["the last database shop has no archive here"])?;
     says(&new, &format!("archive verify --all {place}"), 0, &[&format!("to {place}: shop")])?;
@@ -73,7 +73,7 @@ async fn a_time_outside_an_archive_is_a_failure_with_its_reason() -> Result<()> 
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let causes = [
         &format!("error: books: the time {time} is before the start of its archive"),
         &format!("error: shop: the time {time} is in a gap of its archive"),
@@ -97,7 +97,7 @@ async fn a_recovered_cluster_follows_the_one_before() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --no-archives --replace --as-of");
     says(&new, &format!("{all} latest"), 0, &["recovered from", "passed over --from-cluster"])?;
     assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
@@ -118,7 +118,7 @@ async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest --no-archives --replace");
     let said = says(&new, &all, 1, &["shop: ", "created it again"])?;
     assert_eq!(databases(&new).await?, ["books"]);
@@ -163,7 +163,7 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
     first.kill(1)?;
 
     let all = format!("restore --all {place} --as-of latest --from-cluster");
-    let mut second = start_another().await?;
+    let mut second = Cluster::start(1).await?;
     run(&second, &format!("{all} production --no-archives"))?;
     run(&second, &format!("archive on --all {place}"))?;
     ensure!(run(&second, "cluster name")?.contains("has no name"));
@@ -182,7 +182,7 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
     first.kill(1)?;
     second.kill(1)?;
 
-    let third = start_another().await?;
+    let third = Cluster::start(1).await?;
     for restore in ["--all", "shop"] {
         for as_of in ["--as-of latest", ""] {
             let words = format!("restore {restore} {place} {as_of} --from-cluster production");
@@ -207,7 +207,7 @@ async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> 
     let restore = format!("restore --all --replace {place}");
     says(&old, &restore, 0, &["later stays as it is", "--as-of latest"])?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &restore)?;
     assert_eq!((rows(&new, "later").await?, rows(&new, "shop").await?), (vec![2], vec![1]));
     Ok(())
@@ -225,7 +225,7 @@ async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
     create(&old, "last", [7]).await?;
     assert_eq!(old.stop(1)?, Some(0));
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
     assert_eq!(rows(&new, "shop").await?, Vec::from_iter(1..=20));
     assert_eq!(rows(&new, "last").await?, [7]);
@@ -244,7 +244,7 @@ async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     create(&new, "books", []).await?;
     let all = |place| format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all(&place), 1, &["books: it has no archive here"])?;
@@ -293,7 +293,7 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
     settle(&old).await?;
     old.kill(1)?;
-    let mut new = start_another().await?;
+    let mut new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place} --as-of latest"))?;
     settle(&new).await?;
     let id = id_of(&new)?;
@@ -302,7 +302,7 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
         fs::remove_file(file)?;
     }
 
-    let third = start_another().await?;
+    let third = Cluster::start(1).await?;
     let loss = format!("the cluster {id} archives shop here, but it has no files");
     for which in ["shop", "--all"] {
         says(&third, &format!("archive verify {which} {place}"), 1, &[&loss])?;
@@ -329,7 +329,7 @@ async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {
             remove_files_of_facts(&place)?;
         }
 
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         let all = format!("restore --all {place} --as-of latest --no-archives");
         let said = says(&new, &all, 1, &["created it again"])?;
         assert_eq!(databases(&new).await?, [""; 0]);

@@ -32,7 +32,7 @@ async fn the_idle_databases_follow_the_chosen_copy() -> Result<()> {
     staging.kill(1)?;
     production.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["has a fork"])?;
     says(&new, &format!("archive verify shop {place}"), 0, &["has a fork"])?;
 
@@ -97,7 +97,7 @@ async fn fork_by_snapshot(
 async fn a_leader_that_goes_on_beside_its_copy_is_a_fork() -> Result<()> {
     let (_production, place) = fork_by_snapshot(async |it| insert(it, "conf", [-1]).await).await?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let one = format!("restore conf {place} --as-of latest");
     says(&new, &one, 1, &["one side of a fork", "--as-of 2: the last version that all copies"])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
@@ -179,7 +179,7 @@ async fn a_database_that_only_the_copy_has_replaced_is_offered() -> Result<()> {
     };
     let (_production, place) = fork_by_snapshot(replace).await?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let said = says(&new, &format!("restore conf {place} --as-of latest"), 1, &["two copies"])?;
     run(&new, &format!("restore conf {place} {}", option(&said, "all copies have")?))?;
     assert_eq!(rows(&new, "conf").await?, [1]);
@@ -196,7 +196,7 @@ async fn the_drop_by_the_copy_of_an_idle_cluster_is_no_success() -> Result<()> {
     wait_for("a fault", async || Ok(says(&production, &verify, 1, &["has a fork"]).ok())).await?;
     production.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     let refusal = says(&new, &all, 1, &["two copies", "nothing was changed"])?;
     // A pause can cost production its term, and the new one tells the copies apart.

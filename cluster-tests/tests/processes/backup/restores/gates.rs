@@ -111,7 +111,7 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
     let advice = said.split("alone, with ").nth(1).and_then(|it| it.split(';').next());
     run(&new, &format!("restore crm {place} --as-of latest {}", advice.context("flags")?))?;
     settle(&new).await?;
-    let rehearsal = start_another().await?;
+    let rehearsal = Cluster::start(1).await?;
     run(&rehearsal, &format!("{all} --no-archives"))?;
     assert_eq!(rows(&rehearsal, "crm").await?, [2]);
     Ok(())
@@ -121,7 +121,7 @@ async fn no_later_restore_hides_a_database_that_was_left_behind() -> Result<()> 
 async fn the_new_clusters_own_backups_hide_no_database_that_was_left_behind() -> Result<()> {
     let schema = tempfile::tempdir()?;
     let (_old, place) = lose(&schema, "backup").await?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     create(&new, "crm", []).await?;
     let all = format!("restore --all {place} --only-missing");
     says(&new, &all, 1, &["crm: it exists here"])?;

@@ -17,7 +17,7 @@ async fn state(cluster: &Cluster) -> Result<String> {
 /// Restores all into a new cluster, by each form of the command.
 async fn check_all(place: &str, expected: &str) -> Result<()> {
     for form in FORMS {
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         let said = says(&new, &format!("restore --all {place} {form} --no-archives"), 0, &[])?;
         ensure!(!said.contains("warning:"), "{form}: {said}");
         assert_eq!(state(&new).await?, expected, "{form}: {said}");
@@ -26,7 +26,7 @@ async fn check_all(place: &str, expected: &str) -> Result<()> {
 }
 
 async fn check_shop(place: &str, expected: &[i64]) -> Result<()> {
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     for form in FORMS {
         run(&new, &format!("restore shop {place} {form}"))?;
         assert_eq!(rows(&new, "shop").await?, expected, "{form}");
@@ -52,7 +52,7 @@ async fn the_archive_has_what_came_after_the_backups() -> Result<()> {
 
     check_all(&place, "after [7], cache [7], new [8], shop [1, 2]").await?;
     check_shop(&place, &[1, 2]).await?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("restore --all {place} --allow-stale"), 1, &["not after, new"])?;
     assert_eq!(state(&new).await?, "before [7], cache [7], gone [7], shop [1]");
     Ok(())
@@ -69,7 +69,7 @@ async fn a_backup_does_not_pass_for_an_archive_at_another_place() -> Result<()> 
     old.kill(1)?;
 
     for form in FORMS {
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         let all = format!("restore --all {place} {form} --no-archives");
         says(&new, &all, 1, &["It was archived to", "--allow-stale restores its backup"])?;
         run(&new, &format!("{all} --allow-stale --only-missing"))?;
@@ -89,7 +89,7 @@ async fn backups_name_the_place_of_their_archives() -> Result<()> {
 
     for place in [by_hand, scheduled] {
         let note = format!("also archived to {archive}");
-        says(&start_another().await?, &format!("restore --all {place}"), 0, &[&note])?;
+        says(&Cluster::start(1).await?, &format!("restore --all {place}"), 0, &[&note])?;
     }
     Ok(())
 }
@@ -106,7 +106,7 @@ async fn a_backup_has_what_came_after_the_archive() -> Result<()> {
 
     check_all(&place, "shop [1, 2, 3]").await?;
     check_shop(&place, &[1, 2, 3]).await?;
-    let (new, file) = (start_another().await?, cluster.scratch("shop.db"));
+    let (new, file) = (Cluster::start(1).await?, cluster.scratch("shop.db"));
     run(&new, &format!("restore shop {place} --as-of latest --file {file}"))?;
     run(&new, &format!("import shop {file}"))?;
     assert_eq!(rows(&new, "shop").await?, [1, 2, 3]);
@@ -175,7 +175,7 @@ async fn the_databases_are_those_of_the_last_run_of_backups() -> Result<()> {
         check_all(place, "t_after [1], t_later [2], t_lost [1]").await?;
 
         fs::remove_dir_all(format!("{place}/t_lost"))?;
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         let said =
             ["t_gone is left out", "t_before is left out", "t_lost: its backups are missing"];
         says(&new, &format!("restore --all {place}"), 1, &said)?;
@@ -234,7 +234,7 @@ async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
     let on_its_way = old.scratch("on_its_way");
     fs::rename(&directory, &on_its_way)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     std::thread::scope(|scope| {
         // The bucket's delay.
         scope.spawn(|| {
@@ -256,16 +256,16 @@ async fn a_discarded_restore_is_no_rival_of_the_next_one() -> Result<()> {
     settle(&first).await?;
     first.kill(1)?;
 
-    let discarded = start_another().await?;
+    let discarded = Cluster::start(1).await?;
     run(&discarded, &format!("restore --all {place} --as-of latest"))?;
     settle(&discarded).await?;
     drop(discarded);
-    let kept = start_another().await?;
+    let kept = Cluster::start(1).await?;
     run(&kept, &format!("restore --all {place} --as-of {time}"))?;
     insert(&kept, "shop", [2]).await?;
     settle(&kept).await?;
 
-    let trial = start_another().await?;
+    let trial = Cluster::start(1).await?;
     run(&trial, &format!("restore --all {place} --as-of latest --no-archives"))?;
     assert_eq!(state(&trial).await?, "shop [1, 2]");
     run(&kept, "restore shop --as-of latest --into now")?;

@@ -470,7 +470,7 @@ async fn run_history(seed: u64, steps: usize, log: &mut Vec<String>) -> Result<(
     world.clock.set(&world.cluster, None)?;
     settle(&world.cluster).await?;
     world.cluster.kill(1)?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let latest = ("latest".to_owned(), world.living.clone());
     for (as_of, state) in world.times.iter().chain([&latest]) {
         for (name, expected) in state {

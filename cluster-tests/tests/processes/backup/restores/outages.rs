@@ -72,7 +72,7 @@ async fn a_drop_does_not_hide_the_gap_before_it() -> Result<()> {
     assert_eq!(rows(&old, "last").await?, [1]);
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of {before_drop} --no-archives");
     says(&new, &all, 1, &["shop: the time", "is in a gap"]).map(drop)
 }
@@ -115,7 +115,7 @@ async fn a_lost_rename_is_noticed() -> Result<()> {
         }
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let renamed = ["was renamed from shop to bad", "was renamed from next to shop"];
     says(&new, &format!("archive verify --all {place}"), 1, &renamed)?;
     says(&new, &format!("restore --all {place} --as-of latest --no-archives"), 1, &renamed)?;
@@ -142,7 +142,7 @@ async fn a_database_that_only_the_settings_know_is_named() -> Result<()> {
         }
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {mirror} --as-of latest --no-archives");
     says(&new, &all, 1, &["orders: it has no archive here"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);

@@ -83,7 +83,7 @@ async fn a_restore_names_the_users_and_erasures_that_it_leaves_alone() -> Result
     says(&cluster, &with_erasures, 2, &["--erasures"])?;
 
     settle(&cluster).await?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, "user add ada --role shop=read")?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 0, &["the user ada stays"]).map(drop)
@@ -123,7 +123,7 @@ async fn stray_copies_are_ignored_and_plain_backups_are_verified() -> Result<()>
     let directory = files(&place)?[0].parent().context("a directory")?.to_owned();
     copy_dir(&directory, Path::new(&format!("{}-copy", directory.display())))?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
     assert_eq!(databases(&new).await?, ["shop"]);
     assert_eq!(rows(&new, "shop").await?, [1, 2]);
@@ -204,7 +204,7 @@ async fn a_renewed_archive_needs_none_of_its_damaged_files() -> Result<()> {
         says(&cluster, &format!("archive renew {database}"), 0, &["has a new backup"])?;
         insert(&cluster, "shop", [3]).await?;
         settle(&cluster).await?;
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         run(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
         assert_eq!(rows(&new, "shop").await?, [1, 2, 3], "{name}");
     }

@@ -40,7 +40,7 @@ async fn a_new_customers_token_never_reaches_the_old_customers_rows() -> Result<
     assert_eq!(rows(&cluster, "t_acme").await?, [1]);
 
     // A new cluster may get its users first.
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, "user add app --role t_acme=write")?;
     run(&new, &format!("restore --all {place}")).map(drop)
 }
@@ -90,7 +90,7 @@ async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
     let refusal = ["tokens and roles of t_acme are left out", "--keep-tokens"];
     says(&old, &format!("user import {first}"), 1, &refusal)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place}"))?;
     says(&new, &format!("user import {second}"), 1, &refusal)?;
     let tokens = async || {
@@ -104,7 +104,7 @@ async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
     assert_eq!(tokens().await?, 3);
 
     // Databases that come from dumps have no history to compare.
-    let moved = start_another().await?;
+    let moved = Cluster::start(1).await?;
     create(&moved, "t_acme", [2]).await?;
     run(&moved, &format!("user import {second}")).map(drop)
 }
@@ -112,7 +112,7 @@ async fn an_import_of_users_gives_no_token_another_database() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_stored_export_with_lineages_is_read() -> Result<()> {
     const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/data/saved-accounts-3.json");
-    let (old, new) = (Cluster::start(1).await?, start_another().await?);
+    let (old, new) = (Cluster::start(1).await?, Cluster::start(1).await?);
     create(&old, "shop", [1]).await?;
     run(&old, &format!("backup shop {}", old.scratch("place")))?;
     run(&new, &format!("restore shop {}", old.scratch("place")))?;
@@ -163,21 +163,21 @@ async fn encrypted_backups_reach_no_plain_archive() -> Result<()> {
     let key = change_key(&old, &identity)?;
     run(&old, &format!("backup --all {place}"))?;
 
-    let other = start_another().await?;
+    let other = Cluster::start(1).await?;
     run(&other, &format!("archive on --all {} --except scratch", other.scratch("plain")))?;
     let one = format!("restore shop {place} --identity {identity}");
     says(&other, &one, 1, &["--allow-plain", "nothing was changed"])?;
     run(&other, &format!("{one} --into scratch"))?;
     run(&other, &format!("{one} --allow-plain"))?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place} --identity {identity}"))?;
     let keys = says(&new, "backup encrypt", 0, &[&key])?;
     ensure!(!keys.contains(&given_up), "{keys}");
 
     run(&old, &format!("archive on shop {place}"))?;
     for words in [one.clone(), format!("{one} --as-of latest")] {
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         create(&new, "sessions", [1]).await?;
         says(&new, &words, 0, &[&format!("set encryption for {key}\n")])?;
         run(&new, &format!("backup shop {}", new.scratch("again")))?;

@@ -63,7 +63,7 @@ async fn a_new_cluster_gets_the_users_of_the_time_and_the_last_key() -> Result<(
     let earlier = files(&place)?;
 
     // Without the private key, the last public one is unknown.
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, "access on")?;
     let all = format!("restore --all {place} --as-of {time} --replace");
     says(&new, &format!("{all} --dry-run"), 1, &["give its private key"])?;
@@ -90,7 +90,7 @@ async fn a_place_that_was_not_named_is_not_written() -> Result<()> {
     production.kill(1)?;
     copy_dir(Path::new(&place), Path::new(&copy))?;
 
-    let staging = start_another().await?;
+    let staging = Cluster::start(1).await?;
     let all = format!("restore --all {copy} --as-of latest --replace");
     let advice = [
         &format!("`quire archive on shop {place} --keep 30d`")[..],
@@ -116,7 +116,7 @@ async fn the_archive_of_all_databases_comes_back() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest");
     says(&new, &all, 0, &["set the archive of all databases"])?;
     for name in ["later", "scratch"] {
@@ -136,7 +136,7 @@ async fn a_second_restore_revives_no_user() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest --no-archives --replace");
     says(&new, &all, 0, &["set the user ann"])?;
     run(&new, "user remove ann")?;
@@ -169,7 +169,7 @@ async fn the_keys_come_back_before_the_first_database() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let own_place = new.scratch("own");
     run(&new, &format!("archive on --all {own_place}"))?;
     let said = run(&new, &format!("restore --all {place} --as-of latest --identity {identity}"))?;
@@ -192,7 +192,7 @@ async fn the_archived_keys_do_not_keep_the_users_away() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("backup encrypt {public}"))?;
     let all = format!("restore --all {place} --as-of latest --identity {identity}");
     says(&new, &all, 0, &["set the user bob"]).map(drop)
@@ -208,7 +208,7 @@ async fn without_the_keys_no_plain_copy_is_written() -> Result<()> {
     old.kill(1)?;
     remove_files(&place, "__quire.")?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("archive on --all {}", new.scratch("own")))?;
     let all = format!("restore --all {place} --as-of latest --identity {identity}");
     let one = format!("restore shop {place} --identity {identity} --dry-run");

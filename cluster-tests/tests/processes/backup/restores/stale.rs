@@ -12,7 +12,7 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
     let later = moment().await;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["were turned off"])?;
     let one = format!("restore shop {place} --as-of latest");
     let all = format!("restore --all {place} --no-archives --as-of");
@@ -49,7 +49,7 @@ async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let causes = [
         "note: written: it is not restored",
         &format!("It was archived to {second}"),
@@ -80,7 +80,7 @@ async fn a_lost_last_file_is_noticed() -> Result<()> {
         }
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["a file is missing"])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 1, &["the users and settings: a file is missing"])?;
@@ -120,7 +120,7 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
     fs::remove_file(directory)?;
     fs::rename(&aside, directory)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &all, 1, &["shop: a file is missing, or was never written", "--allow-stale"])?;
     assert_eq!(databases(&new).await?, [""; 0]);
@@ -269,7 +269,7 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     let mirror = old.scratch("mirror");
     copy_dir(Path::new(&place), Path::new(&mirror))?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, &format!("restore --all {place} --as-of latest"))?;
     insert(&new, "shop", [2]).await?;
     let all = format!("restore --all {mirror} --as-of {} --replace", moment().await);
@@ -298,7 +298,7 @@ async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, "cluster name production")?;
     let restore = format!("restore shop {place} --as-of latest");
     says(&new, &restore, 0, &["has taken the place of the archived one"])?;
@@ -317,7 +317,7 @@ async fn a_successor_without_an_archive_keeps_its_writes() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     run(&new, "cluster name production")?;
     run(&new, "database create shop")?;
     let all = format!("restore --all {place} --no-archives --replace --as-of");
@@ -395,7 +395,7 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
         }
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {mirror}"), 1, &["a restore would lack shop"])?;
     run(&new, &format!("archive verify --all {place}"))?;
     let all = format!("restore --all {mirror} --as-of latest --write-to {place}");
@@ -435,7 +435,7 @@ async fn a_drop_just_before_a_stop_is_archived() -> Result<()> {
     run(&old, "database drop shop")?;
     old.stop(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     at_control(&new, &format!("restore --all {place} --as-of latest --no-archives"))?;
     assert_eq!(databases(&new).await?, [""; 0]);
     Ok(())
@@ -450,7 +450,7 @@ async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
     let facts = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
     fs::write(root.join(facts.context("no facts")?), "{")?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify shop {place}"), 1, &["facts.json is damaged"])?;
     says(&new, &format!("restore shop {place} --as-of latest"), 0, &["facts.json is damaged"])?;
     assert_eq!(rows(&new, "shop").await?, [1]);
@@ -469,7 +469,7 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
         fs::remove_file(root.join(name))?;
     }
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify --all {place}"), 1, &["facts.json is missing"])?;
     let all = format!("restore --all {place} --as-of latest --no-archives");
     says(&new, &format!("{all} --allow-stale --dry-run"), 0, &["cannot be named"])?;
@@ -486,7 +486,7 @@ async fn later_backups_beside_an_archive_are_taken() -> Result<()> {
     let mirror = old.scratch("mirror");
     copy_dir(Path::new(&place), Path::new(&mirror))?;
     run(&old, &format!("backup --all {mirror}"))?;
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let all = format!("restore --all {mirror} --as-of latest --no-archives --replace");
     run(&new, &all)?;
 
@@ -508,14 +508,14 @@ async fn a_name_does_not_choose_the_cluster_before_its_successor() -> Result<()>
     settle(&old).await?;
     old.kill(1)?;
 
-    let mut successor = start_another().await?;
+    let mut successor = Cluster::start(1).await?;
     create(&successor, "shop", [1, 2]).await?;
     create(&successor, "books", [7]).await?;
     run(&successor, &format!("archive on books {place}"))?;
     run(&successor, "cluster name production")?;
     successor.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let restore = format!("restore shop {place} --as-of latest --from-cluster");
     says(&new, &format!("{restore} production"), 1, &["had a database shop too"])?;
     run(&new, &format!("{restore} {id}"))?;
@@ -545,7 +545,7 @@ async fn a_backup_does_not_stand_for_the_times_of_a_missing_file() -> Result<()>
     old.kill(1)?;
     lost.iter().try_for_each(fs::remove_file)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let flags = format!("{place} --as-of {before} --identity {identity}");
     for command in ["restore shop", "restore --all --no-archives"] {
         says(
@@ -572,7 +572,7 @@ async fn a_lost_file_without_commits_is_named() -> Result<()> {
     settle(&old).await?;
     old.kill(1)?;
 
-    let new = start_another().await?;
+    let new = Cluster::start(1).await?;
     let verify = format!("archive verify --all {place}");
     says(&new, &verify, 0, &[])?;
     let mut lost = files(&place)?;

@@ -16,7 +16,7 @@ async fn lose_production() -> Result<(Cluster, String, String)> {
 
 /// Restores all into a new cluster, which adds a row to `shop` and backs it up.
 async fn take_over(place: &str, flags: &str, row: i64) -> Result<Cluster> {
-    let cluster = start_another().await?;
+    let cluster = Cluster::start(1).await?;
     run(&cluster, &format!("restore --all {place} --as-of latest {flags}"))?;
     insert(&cluster, "shop", [row]).await?;
     settle(&cluster).await?;
@@ -48,7 +48,7 @@ async fn a_restored_cluster_continues_the_lost_one() -> Result<()> {
     settle(&second).await?;
     second.kill(1)?;
 
-    let third = start_another().await?;
+    let third = Cluster::start(1).await?;
     let all = format!("restore --all {place} --replace");
     for (words, expected) in [
         (format!("{all} --no-archives --as-of {before}"), &[1][..]),
@@ -93,7 +93,7 @@ async fn a_start_of_the_old_machine_is_no_fork_until_it_writes_any_database() ->
 async fn a_cluster_from_backups_keeps_those_of_its_predecessors_without_a_warning() -> Result<()> {
     let (_first, place, _) = lose_production().await?;
     for (row, notes) in [(2, &["`quire cluster name production`"][..]), (3, &[])] {
-        let next = start_another().await?;
+        let next = Cluster::start(1).await?;
         says(&next, &format!("restore --all {place}"), 0, notes)?;
         insert(&next, "shop", [row]).await?;
         let said = says(&next, &format!("backup --all {place} --keep 1"), 0, &[])?;
@@ -120,7 +120,7 @@ async fn an_archive_that_was_ended_on_purpose_is_no_warning() -> Result<()> {
     cluster.kill(1)?;
 
     let all = format!("restore --all {place} --as-of latest");
-    says(&start_another().await?, &all, 0, &["every 1m, for ", ", except cache"]).map(drop)
+    says(&Cluster::start(1).await?, &all, 0, &["every 1m, for ", ", except cache"]).map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,10 +136,10 @@ async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<(
     first.kill(1)?;
 
     let all = format!("restore --all {place} --as-of latest");
-    let second = start_another().await?;
+    let second = Cluster::start(1).await?;
     let said = says(&second, &all, 1, &["books"])?;
     settle(&second).await?;
-    let third = start_another().await?;
+    let third = Cluster::start(1).await?;
     let rehearsal = format!("{all} --no-archives --dry-run");
     says(&third, &rehearsal, 1, &["books: the archived cluster was restored without it", &lost])?;
     says(&third, &format!("{rehearsal} --allow-unarchived"), 0, &["would restore 1 database"])?;
@@ -157,11 +157,11 @@ async fn a_rehearsal_fails_while_a_partial_restore_is_not_finished() -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn a_trial_from_backups_succeeds_no_cluster() -> Result<()> {
     let (_first, place, _) = lose_production().await?;
-    let staging = start_another().await?;
+    let staging = Cluster::start(1).await?;
     run(&staging, &format!("restore --all {place} --no-archives"))?;
     insert(&staging, "shop", [-1]).await?;
     run(&staging, &format!("backup --all {place}"))?;
-    says(&start_another().await?, &format!("restore --all {place}"), 1, &["--from-cluster"])?;
+    says(&Cluster::start(1).await?, &format!("restore --all {place}"), 1, &["--from-cluster"])?;
     Ok(())
 }
 
@@ -170,7 +170,7 @@ async fn production_means_its_own_archive_although_staging_shares_the_place() ->
     let (production, place) = start_with_shop(Options::new(1), &[1]).await?;
     run(&production, "cluster name production")?;
     settle(&production).await?;
-    let staging = start_another().await?;
+    let staging = Cluster::start(1).await?;
     run(&staging, &format!("restore --all {place} --as-of latest --no-archives"))?;
     run(&staging, "cluster name staging")?;
     run(&staging, &format!("archive on --all {place}"))?;
@@ -195,7 +195,7 @@ async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()
     first.kill(1)?;
 
     let words = format!("restore --all {place} --as-of latest");
-    says(&start_another().await?, &words, 0, &["and those of the 10m before"])?;
+    says(&Cluster::start(1).await?, &words, 0, &["and those of the 10m before"])?;
     Ok(())
 }
 
@@ -224,7 +224,7 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
         staging.kill(1)?;
         first.kill(1)?;
 
-        let new = start_another().await?;
+        let new = Cluster::start(1).await?;
         for which in ["--all", "shop"] {
             let words = format!("restore {which} {place} --as-of latest");
             says(&new, &words, 1, &[&format!("--from-cluster {id}"), "nothing was changed"])?;
@@ -237,7 +237,7 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_restore_still_means_the_lost_cluster() -> Result<()> {
     let (_first, place, _) = lose_production().await?;
-    let second = start_another().await?;
+    let second = Cluster::start(1).await?;
     let all = format!("restore --all {place} --as-of latest");
     run(&second, &all)?;
     settle(&second).await?;
