@@ -78,7 +78,10 @@ async fn the_majority_decides_and_a_tie_is_refused() -> Result<()> {
 /// All ports are published, and the members' own addresses cannot be dialled from the host.
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_work_through_published_ports() -> Result<()> {
-    let mut cluster = Cluster::launch(Options::new(0))?;
+    // The advice needs a follower that knows its leader, also on a busy machine.
+    let options =
+        Options::new(0).set("timeouts.election_min", "2s").set("timeouts.election_max", "4s");
+    let mut cluster = Cluster::launch(options)?;
     for _ in 0..3 {
         let id = cluster.prepare()?;
         cluster.flag(id, &["--advertise", &free_address()?]);

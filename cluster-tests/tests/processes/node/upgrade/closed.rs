@@ -37,13 +37,9 @@ async fn a_corrected_update_ends_no_running_node() -> Result<()> {
     fleet.upgrade(1, &fixed)?;
     for id in [3, 2] {
         wait_says(&fleet, id, "another text of 0001_words.sql").await?;
-        // During an election, the probe fails for lack of a leader instead.
-        let advice = wait_for("the probe's advice", async || {
-            let probe = fleet.cluster.quire_at(id, &["health", "--rollout"])?;
-            ensure!(!probe.status.success(), "the rollout may go on: {probe:?}");
-            Ok(refused(&probe, "restart this node").ok())
-        });
-        advice.await?;
+        // The last node was restarted. During an election, the probe would say that instead.
+        fleet.cluster.wait_for_leader().await?;
+        refused(&fleet.cluster.quire_at(id, &["health", "--rollout"])?, "restart this node")?;
     }
 
     let status = run(&fleet.cluster, &["schema", "status"])?;
