@@ -11,7 +11,6 @@
 //! *Invariant*: only processes started here get signals, each by its own id. Dropping the
 //! [`Cluster`] ends all of them. If a test fails, the end of each node's log is printed.
 
-mod admission;
 pub mod chaos;
 pub mod check;
 pub mod commands;
@@ -118,10 +117,7 @@ impl Shared {
         if let Some(cluster) = running.upgrade() {
             return Ok(cluster);
         }
-        // It takes no permit, because its tests may go on to wait for one.
-        let mut cluster = Cluster::launch((self.options)())?;
-        cluster.wait_for_members().await?;
-        let cluster = Arc::new(cluster);
+        let cluster = Arc::new(Cluster::start_with((self.options)()).await?);
         *running = Arc::downgrade(&cluster);
         Ok(cluster)
     }
@@ -132,8 +128,6 @@ pub struct Cluster {
     options: Options,
     dir: Option<tempfile::TempDir>,
     nodes: Vec<Node>,
-    /// `None` for a shared cluster, and if the test has called [`Cluster::launch`].
-    permit: Option<admission::Permit>,
 }
 
 struct Node {
@@ -163,9 +157,7 @@ impl Cluster {
 
     /// Starts a cluster with options, and waits like [`Cluster::start`].
     pub async fn start_with(options: Options) -> Result<Cluster> {
-        let permit = admission::admit(options.nodes).await?;
         let mut cluster = Cluster::launch(options)?;
-        cluster.permit = Some(permit);
         cluster.wait_for_members().await?;
         Ok(cluster)
     }
@@ -190,7 +182,7 @@ impl Cluster {
             Node::new(id, format!("127.0.0.1:{port}"), dir.path(), relay)
         };
         let nodes = (1..).zip(free_ports(options.nodes)?).map(node).collect::<Result<_>>()?;
-        let mut cluster = Cluster { options, dir: Some(dir), nodes, permit: None };
+        let mut cluster = Cluster { options, dir: Some(dir), nodes };
         for id in 1..=cluster.options.nodes {
             cluster.restart(id)?;
         }
