@@ -54,7 +54,8 @@ pub(super) async fn check(
 
     let asker = Identity::new(stored.id, stored.cluster_id());
     let outdated = ask_all(&listed, &asker, dialer).await.outdated;
-    complaint(&outdated).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
+    let remedy = format!("upgrade all members to {} first", Release::OLDEST);
+    complaint(&outdated, &remedy).map_or(Ok(()), |text| Err(NodeError::Configuration(text)))
 }
 
 /// Records that this release has started in the directory.
@@ -76,7 +77,7 @@ pub(super) async fn keep(member: Arc<Member>, identity: Arc<Identity>, dialer: A
 
         let answers = ask_all(&members, &identity, &dialer).await;
         current.extend(answers.current);
-        let text = complaint(&answers.outdated);
+        let text = complaint(&answers.outdated, "upgrade or stop it");
         if let Some(text) = text.as_ref().filter(|_| !member.concerns().has(Concern::Release)) {
             tracing::warn!("{text}");
         }
@@ -84,10 +85,9 @@ pub(super) async fn keep(member: Arc<Member>, identity: Arc<Identity>, dialer: A
     }
 }
 
-fn complaint(outdated: &[NodeId]) -> Option<String> {
-    let oldest = Release::OLDEST;
+fn complaint(outdated: &[NodeId], remedy: &str) -> Option<String> {
     let id = outdated.first()?;
-    Some(format!("node {id} runs a release before {oldest}: upgrade all members to {oldest} first"))
+    Some(format!("node {id} runs a release before {}: {remedy}", Release::OLDEST))
 }
 
 /// The members that have answered.

@@ -14,7 +14,8 @@ use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-const COMPLAINT: &str = "node 3 runs a release before 0.17: upgrade all members to 0.17 first";
+const REFUSAL: &str = "node 3 runs a release before 0.17: upgrade all members to 0.17 first";
+const WARNING: &str = "node 3 runs a release before 0.17: upgrade or stop it";
 
 const DESCRIBE: u8 = 3;
 const DISK: u8 = 62;
@@ -69,7 +70,7 @@ async fn wait_for_health(cluster: &Cluster, is_told: bool) -> Result<()> {
     wait_for("the health of node 2", async || {
         let health = cluster.quire_at(2, &["health"])?;
         let said = String::from_utf8([health.stdout, health.stderr].concat())?;
-        Ok((health.status.success() && said.contains(COMPLAINT) == is_told).then_some(()))
+        Ok((health.status.success() && said.contains(WARNING) == is_told).then_some(()))
     })
     .await
 }
@@ -85,7 +86,7 @@ async fn only_the_first_start_fails_beside_an_outdated_member() -> Result<()> {
 
     upgrade_second(&mut cluster)?;
     assert_eq!(cluster.wait_for_end(2).await?, Some(2));
-    ensure!(cluster.log(2).contains(COMPLAINT) && !release.exists(), "{}", cluster.log(2));
+    ensure!(cluster.log(2).contains(REFUSAL) && !release.exists(), "{}", cluster.log(2));
 
     // The member returns only after that first start.
     fs::write(&release, line)?;
