@@ -146,10 +146,13 @@ fn id_of(cluster: &Cluster) -> Result<String> {
 
 /// Waits until each archive has all commits, and each place knows all databases.
 pub(super) async fn settle(cluster: &Cluster) -> Result<()> {
-    let mut http = http(cluster);
+    settle_through(&mut http(cluster), databases(cluster).await?).await
+}
+
+/// Like [`settle`], with an admin's connection and the names of all databases.
+pub async fn settle_through(http: &mut Http, mut names: Vec<String>) -> Result<()> {
     let id = http.ok("GET /cluster", "").await?["cluster"].take();
     let id = id.as_str().context("a cluster")?;
-    let mut names = databases(cluster).await?;
     names.push("_quire".to_owned());
     names.sort();
 

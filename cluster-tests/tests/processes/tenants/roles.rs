@@ -6,6 +6,7 @@ use cluster_tests::{Options, wait_for};
 use serde_json::json;
 
 use super::stderr;
+use crate::backup::restores::settle_through;
 use crate::protocols::Secure;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -41,6 +42,7 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
         &secure.cluster,
         &format!("archive on --all {}", secure.file("archive")),
     )?)?;
+    settle_through(&mut admin, vec!["shop".to_owned(), "t_1".to_owned()]).await?;
     let mut reader = secure.http(1, &secure.user("reader", json!({ "t_1": "read" })).await?)?;
     for (caller, sees_shop) in [(&mut admin, true), (&mut app, false), (&mut reader, false)] {
         let metrics = caller.send("GET /metrics", "").await?.text();
