@@ -322,7 +322,7 @@ mod tests {
         let hybrid = (key.to_string().expose_secret().to_owned(), key.to_public().to_string());
         for (private, public) in [Identities::generate(), hybrid] {
             let (file, rest) =
-                (Place::Local(dir.path().join("file")), stream::iter([Ok("rest".into())]));
+                (Place::local(dir.path().join("file")), stream::iter([Ok("rest".into())]));
             let size =
                 write(&file, vec![7; 48], rest.boxed(), &Recipients::parse(&[public])?).await?;
             assert_eq!(*plain_start(&file.read(0..size).await?), [7; 48]);
@@ -341,7 +341,7 @@ mod tests {
         let private = std::fs::read_to_string(data.join("history/sample.key"))?;
         let public = private.split_whitespace().find(|word| word.starts_with("age1"));
         let public = public.context("no public key")?.to_owned();
-        let file = Place::Local(data.join("keys/shop.db.zst.age"));
+        let file = Place::local(data.join("keys/shop.db.zst.age"));
         let size = file.size().await?.context("no sample")?;
 
         let mut keys = vec![public];

@@ -170,7 +170,7 @@ async fn name_next(
 /// Writes, reads and removes a small file, to find out if backups would work.
 pub fn probe<'a>(archive: &'a Place, name: &'a str) -> BoxFuture<'a, Result<()>> {
     Box::pin(async move {
-        if let Place::Local(path) = archive.clone() {
+        if let Place::Local { path, .. } = archive.clone() {
             // There, the directory of a database's backups could take the name of a node's file.
             let is_inside = move || {
                 let mut above = path.ancestors();

@@ -54,8 +54,16 @@ impl PlaceError {
 
 #[derive(Clone)]
 pub enum Place {
-    Local(PathBuf),
-    Bucket { store: Arc<dyn ObjectStore>, bucket: String, key: Key },
+    Local {
+        path: PathBuf,
+        /// A directory that no write creates. See [`Place::never_created`].
+        anchor: Option<Arc<Path>>,
+    },
+    Bucket {
+        store: Arc<dyn ObjectStore>,
+        bucket: String,
+        key: Key,
+    },
 }
 
 /// Entry of a directory.
@@ -83,13 +91,17 @@ enum Sink {
 impl fmt::Display for Place {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Place::Local(path) => path.display().fmt(f),
+            Place::Local { path, .. } => path.display().fmt(f),
             Place::Bucket { bucket, key, .. } => write!(f, "s3://{bucket}/{key}"),
         }
     }
 }
 
 impl Place {
+    pub fn local(path: impl Into<PathBuf>) -> Place {
+        Place::Local { path: path.into(), anchor: None }
+    }
+
     /// Reads a path, or `s3://bucket/key`. For a bucket this makes a request, so keep the result.
     pub fn parse(text: &str) -> BoxFuture<'_, Result<Place>> {
         Box::pin(async move {
@@ -98,7 +110,7 @@ impl Place {
                 if text.is_empty() || text == "-" || text.starts_with("s3:") {
                     bail!("`{text}`: write a path, or s3://bucket/prefix");
                 }
-                return Ok(Place::Local(text.into()));
+                return Ok(Place::local(text));
             };
             let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
             let is_name = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
@@ -124,17 +136,26 @@ impl Place {
 
     pub fn join(&self, name: &str) -> Place {
         match self.clone() {
-            Place::Local(path) => Place::Local(path.join(name)),
+            Place::Local { path, anchor } => Place::Local { path: path.join(name), anchor },
             Place::Bucket { store, bucket, key } => {
                 Place::Bucket { store, bucket, key: key.join(name) }
             }
         }
     }
 
+    /// Makes each write below this directory fail while it is missing, as on a mount point without
+    /// its storage. A check before the write could not ensure that.
+    pub(super) fn never_created(self) -> Place {
+        match self {
+            Place::Local { path, .. } => Place::Local { anchor: Some(path.as_path().into()), path },
+            bucket @ Place::Bucket { .. } => bucket,
+        }
+    }
+
     /// Returns the directory that has this place.
     pub(super) fn parent(&self) -> Option<Place> {
         Some(match self.clone() {
-            Place::Local(path) => Place::Local(std::path::absolute(path).ok()?.parent()?.into()),
+            Place::Local { path, .. } => Place::local(std::path::absolute(path).ok()?.parent()?),
             Place::Bucket { store, bucket, key } => {
                 Place::Bucket { store, bucket, key: key.parent()? }
             }
@@ -172,7 +193,7 @@ impl Place {
     /// Returns the size of this file, or `None` if there is no such file.
     pub async fn size(&self) -> Result<Option<u64>> {
         match self {
-            Place::Local(path) => {
+            Place::Local { path, .. } => {
                 let size = |path: &Path| match fs::metadata(path) {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
                     found => found.map(|found| found.is_file().then_some(found.len())),
@@ -203,7 +224,7 @@ impl Place {
     /// True when this directory exists. In a bucket it does only while it has files.
     pub(super) async fn is_directory(&self) -> Result<bool> {
         match self {
-            Place::Local(path) => self.on_disk(path, |path| Ok(path.is_dir())).await,
+            Place::Local { path, .. } => self.on_disk(path, |path| Ok(path.is_dir())).await,
             Place::Bucket { .. } => Ok(!self.list().await?.is_empty()),
         }
     }
@@ -211,7 +232,7 @@ impl Place {
     pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes> {
         match self {
             _ if range.is_empty() => Ok(Bytes::new()),
-            Place::Local(path) => {
+            Place::Local { path, .. } => {
                 let mut bytes = vec![0; usize::try_from(range.end - range.start)?];
                 let read = move |path: &Path| {
                     let file = fs::OpenOptions::new().read(true).open(path)?;
@@ -226,7 +247,7 @@ impl Place {
     /// Lists this directory. A missing directory is empty.
     pub(super) async fn list(&self) -> Result<Vec<Entry>> {
         match self {
-            Place::Local(path) => self.on_disk(path, list_directory).await,
+            Place::Local { path, .. } => self.on_disk(path, list_directory).await,
             Place::Bucket { store, key, .. } => {
                 let found = self.within(store.list_with_delimiter(Some(key))).await?;
                 let files = found.objects.into_iter();
@@ -244,7 +265,7 @@ impl Place {
     /// Removes this file, if it exists.
     pub(super) async fn remove(&self) -> Result<()> {
         let removed = match self {
-            Place::Local(path) => self.on_disk(path, |path| fs::remove_file(path)).await,
+            Place::Local { path, .. } => self.on_disk(path, |path| fs::remove_file(path)).await,
             Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
         };
         removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
@@ -252,7 +273,7 @@ impl Place {
 
     /// Removes this directory, if it is empty. A bucket has no empty directories.
     pub(super) async fn remove_if_empty(&self) {
-        let Place::Local(path) = self else { return };
+        let Place::Local { path, .. } = self else { return };
         let remove = |path: &Path| remove_abandoned(path).and_then(|()| fs::remove_dir(path));
         // If it has files, this fails. Any other failure only leaves an empty directory.
         let _ = self.on_disk(path, remove).await;
@@ -261,9 +282,10 @@ impl Place {
     /// Writes a small file, in one request.
     pub(super) async fn put(&self, bytes: Vec<u8>) -> Result<()> {
         match self {
-            Place::Local(path) => {
+            Place::Local { path, anchor } => {
+                let anchor = anchor.clone();
                 let put = move |path: &Path| {
-                    let mut file = new_partial(directory_of(path))?;
+                    let mut file = new_partial(directory_of(path), anchor.as_deref())?;
                     file.write_all(&bytes)?;
                     finish_partial(file, path, true)
                 };
@@ -278,8 +300,10 @@ impl Place {
     /// Begins to write this file. Creates missing directories, for this user only.
     pub(super) async fn create(&self) -> Result<Upload> {
         let sink = match self {
-            Place::Local(path) => {
-                Sink::Local(Arc::new(self.on_disk(path, create_partial).await?), path.clone())
+            Place::Local { path, anchor } => {
+                let anchor = anchor.clone();
+                let create = move |path: &Path| create_partial(path, anchor.as_deref());
+                Sink::Local(Arc::new(self.on_disk(path, create).await?), path.clone())
             }
             Place::Bucket { store, key, .. } => {
                 let upload = self.within(store.put_multipart(key)).await?;
@@ -362,20 +386,22 @@ fn sync_directory(directory: &Path) -> io::Result<()> {
     fs::OpenOptions::new().read(true).open(directory)?.sync_all()
 }
 
-/// Creates a directory and its parents durably.
-fn create_directory(directory: &Path) -> io::Result<()> {
-    if directory.exists() {
+/// Creates a directory and its parents durably, but not `anchor`.
+fn create_directory(directory: &Path, anchor: Option<&Path>) -> io::Result<()> {
+    if directory.exists() || anchor == Some(directory) {
         return Ok(());
     }
-    create_directory(directory_of(directory))?;
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    sync_directory(directory_of(directory))
+    create_directory(directory_of(directory), anchor)?;
+    match fs::DirBuilder::new().mode(0o700).create(directory) {
+        Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+        _ => sync_directory(directory_of(directory)),
+    }
 }
 
 /// Creates the unfinished file for `path`. Also removes the unfinished files of killed processes.
-fn create_partial(path: &Path) -> io::Result<NamedTempFile> {
+fn create_partial(path: &Path, anchor: Option<&Path>) -> io::Result<NamedTempFile> {
     remove_abandoned(directory_of(path))?;
-    new_partial(directory_of(path))
+    new_partial(directory_of(path), anchor)
 }
 
 fn remove_abandoned(directory: &Path) -> io::Result<()> {
@@ -391,9 +417,9 @@ fn remove_abandoned(directory: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn new_partial(directory: &Path) -> io::Result<NamedTempFile> {
+fn new_partial(directory: &Path, anchor: Option<&Path>) -> io::Result<NamedTempFile> {
     let create = || {
-        create_directory(directory)?;
+        create_directory(directory, anchor)?;
         tempfile::Builder::new().prefix(PARTIAL.0).suffix(PARTIAL.1).tempfile_in(directory)
     };
     match create() {

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
-use super::directory::ROOT;
+use super::directory::root_of;
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;
@@ -356,7 +356,7 @@ impl Facts {
 
     /// Returns the facts of the cluster's leaders, and the tokens of the damaged files.
     async fn read_with_damaged(archive: &Place, cluster: &str) -> Result<(Vec<Facts>, Vec<u64>)> {
-        let root = archive.join(ROOT);
+        let root = root_of(archive);
         let mut all = Vec::new();
         let mut damaged = Vec::new();
         for entry in root.list().await? {
@@ -386,7 +386,7 @@ impl Facts {
         if let Some(nearest) = self.nearest_in(&stored) {
             self.inherit(nearest);
         }
-        let file = |token| archive.join(ROOT).join(&Facts::file_name(&self.cluster, token));
+        let file = |token| root_of(archive).join(&Facts::file_name(&self.cluster, token));
         file(self.token()).put(serde_json::to_vec(&self)?).await?;
 
         let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =

@@ -80,11 +80,12 @@ impl Archive {
     fn new(is_encrypted: bool) -> Result<Archive> {
         let (dir, (private, public)) = (tempfile::tempdir()?, Identities::generate());
         let to = Recipients::parse(&Vec::from_iter(is_encrypted.then_some(public)))?;
+        std::fs::create_dir(dir.path().join("_archive"))?;
         Ok(Archive { dir, to, keys: Identities::parse(&private)?, now_ms: Cell::new(0) })
     }
 
     fn place(&self) -> Place {
-        directory_of(&Place::Local(self.dir.path().into()), "c", 1)
+        directory_of(&Place::local(self.dir.path()), "c", 1)
     }
 
     fn files(&self) -> Result<Vec<std::path::PathBuf>> {
@@ -128,7 +129,7 @@ impl Archive {
     }
 
     async fn lines(&self) -> Result<Vec<Line>> {
-        lines_of(&Place::Local(self.dir.path().into()), Some("shop")).await
+        lines_of(&Place::local(self.dir.path()), Some("shop")).await
     }
 
     async fn restore(&self, as_of: AsOf) -> Result<Vec<u8>> {
@@ -371,7 +372,7 @@ fn the_stored_facts_open_and_are_inherited() -> Result<()> {
     let dir = tempfile::tempdir()?;
     std::fs::create_dir(dir.path().join("_archive"))?;
     std::fs::copy(samples.join(&name), dir.path().join(&name))?;
-    let place = Place::Local(dir.path().into());
+    let place = Place::local(dir.path());
 
     runtime().block_on(async {
         let stored = Facts::read_all(&place, CLUSTER).await?.remove(0);
@@ -434,7 +435,7 @@ fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<
 fn only_a_clusters_own_empty_directories_are_removed() -> Result<()> {
     runtime().block_on(async {
         let dir = tempfile::tempdir()?;
-        let archive = Place::Local(dir.path().into());
+        let archive = Place::local(dir.path());
         let directories = [("ab", 1), ("ab", 2), ("cd", 1)];
         let [empty, used, foreign] = directories.map(|(of, id)| directory_of(&archive, of, id));
         for directory in [&empty, &used, &foreign] {
@@ -446,6 +447,27 @@ fn only_a_clusters_own_empty_directories_are_removed() -> Result<()> {
         assert!(!empty.is_directory().await?);
         assert!(used.is_directory().await? && foreign.is_directory().await?);
         Ok(())
+    })
+}
+
+/// The storage goes away after the archiver has checked the mark.
+#[test]
+fn only_a_new_mark_writes_to_an_empty_mount_point() -> Result<()> {
+    runtime().block_on(async {
+        let archive = Archive::new(false)?;
+        let destination = Place::local(archive.dir.path());
+        let (_, mut writer, at) = archive.resume().await?;
+        std::fs::remove_dir_all(archive.dir.path().join("_archive"))?;
+
+        let mut batch = Batch::after(at);
+        commit(&mut batch, 0, true);
+        assert!(writer.append(batch, &archive.to).await.is_err());
+        assert!(archive.resume().await.is_err(), "a backup");
+        assert!(renew_mark(&destination).await.is_err());
+        assert_eq!(std::fs::read_dir(archive.dir.path())?.count(), 0);
+
+        assert!(mark(&destination).await?);
+        archive.resume().await.map(drop)
     })
 }
 
@@ -471,7 +493,7 @@ fn the_stored_sample_opens() -> Result<()> {
     let keys = Identities::parse(&std::fs::read_to_string(samples.join("sample.key"))?)?;
     runtime().block_on(async {
         let (lines, scratch) =
-            (lines_of(&Place::Local(samples), Some("shop")).await?, tempfile::tempdir()?);
+            (lines_of(&Place::local(samples), Some("shop")).await?, tempfile::tempdir()?);
         let choice = choose(&lines, "shop", AsOf::Latest, &keys).await?;
         let rebuilt = rebuild(choice.line, choice.version, &keys, scratch.path()).await?;
         assert_eq!((rebuilt.version, rebuilt.digest), (3, SAMPLE_DIGEST));

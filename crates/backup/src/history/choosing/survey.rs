@@ -13,7 +13,7 @@ use quire_base::DatabaseId;
 
 use super::copies;
 use super::succession::Succession;
-use crate::history::directory::{Directory, REQUESTS_MAX, ROOT};
+use crate::history::directory::{Directory, REQUESTS_MAX, root_of};
 use crate::history::facts::Facts;
 use crate::history::line::Line;
 use crate::history::segment::read_head;
@@ -119,7 +119,7 @@ impl Survey {
         listed: Listed<'_>,
         view: Option<View<'_>>,
     ) -> Result<Survey> {
-        let root = archive.join(ROOT);
+        let root = root_of(archive);
         let mut survey = Survey::default();
         let mut directories = Vec::new();
         let mut stored: BTreeMap<String, Vec<Facts>> = BTreeMap::new();

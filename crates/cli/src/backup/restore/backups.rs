@@ -36,7 +36,7 @@ pub(super) async fn one(
     let text = request.place.unwrap_or_default();
     let place = Place::parse(text).await?;
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
-    let is_local = matches!(place, Place::Local(_));
+    let is_local = matches!(place, Place::Local { .. });
     if names_file(text) || is_local && place.size().await?.is_some() {
         return read_file(request, name, place, keys).await;
     }
@@ -150,7 +150,7 @@ pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Sour
     }
 
     let mut source = choose(request, place, found, &lists).await?;
-    if let Place::Local(path) = place {
+    if let Place::Local { path, .. } = place {
         unlisted.extend(find_emptied(request, path)?);
     }
     source.unsaved.extend(unlisted.into_iter().map(Unsaved::of));

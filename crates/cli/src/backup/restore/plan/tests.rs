@@ -21,7 +21,7 @@ fn saved(name: &str) -> Saved {
     let mut header = Header::new(name, std::time::Duration::ZERO, 5, (4096, 2), 77);
     header.cluster = Some(OWN.to_owned());
     header.database_id = Some(4);
-    Saved::of_backup(DatabaseName::new(name).unwrap(), Place::Local("file".into()), &header, false)
+    Saved::of_backup(DatabaseName::new(name).unwrap(), Place::local("file"), &header, false)
 }
 
 fn source(saved: impl IntoIterator<Item = Saved>) -> Source {
