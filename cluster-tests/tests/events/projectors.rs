@@ -49,6 +49,7 @@ on_engines!(sqlite, #[ignore = "long"] cluster:
     a_durable_queue_outlasts_a_crash,
     the_list_shows_position_and_lag,
     a_run_serves_resets_and_rebuilds,
+    a_request_outlasts_the_end_of_a_rebuild,
     a_listening_projector_rebuilds_side_by_side,
     a_failing_generation_is_not_swapped_in,
     a_failing_rebuild_holds_no_aggregate_up,

@@ -163,6 +163,8 @@ pub struct Spy {
     pub unanswered: AtomicU64,
     /// The largest integer among the parameters of all writes.
     pub largest: AtomicU64,
+    /// Someone else commits this just before the next write.
+    pub overtaking: Mutex<Option<Statement>>,
 }
 
 fn count_down(left: &AtomicU64) -> bool {
@@ -172,7 +174,15 @@ fn count_down(left: &AtomicU64) -> bool {
 impl Spy {
     pub fn new(db: Arc<dyn Database>) -> Arc<Spy> {
         let [calls, unmet, outage, unanswered, largest] = [0; 5].map(AtomicU64::new);
-        Arc::new(Spy { db, calls, unmet, outage, unanswered, largest })
+        Arc::new(Spy {
+            db,
+            calls,
+            unmet,
+            outage,
+            unanswered,
+            largest,
+            overtaking: Mutex::default(),
+        })
     }
 
     fn enter(&self) -> Result<&dyn Database, DbError> {
@@ -197,6 +207,10 @@ impl Database for Spy {
             if let Value::Integer(number) = value {
                 self.largest.fetch_max(number.unsigned_abs(), SeqCst);
             }
+        }
+        let overtaking = self.overtaking.lock().take();
+        if let Some(statement) = overtaking {
+            self.db.write(&WriteId::random(), statement.into()).await?;
         }
         let done = self.enter()?.write(id, batch).await;
         self.unmet.fetch_add(matches!(done, Err(DbError::Unmet { .. })).into(), SeqCst);

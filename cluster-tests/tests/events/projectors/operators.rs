@@ -1,6 +1,7 @@
 //! What an operator does with projections of both kinds.
 
 use anyhow::Result;
+use quire_events::db::Statement;
 use quire_events::projections::admin::{self, Generation, Status};
 
 use super::bank::*;
@@ -68,6 +69,22 @@ pub async fn a_run_serves_resets_and_rebuilds(test: TestDb) -> Result<()> {
         only(&bank, &test, 4, &[1, 2]).await?;
         assert_eq!((bank.state(0).await?, bank.seen(2).await), ((2, 2, 3), vec![]));
     }
+    Ok(())
+}
+
+/// A projector swaps the generations between the read and the write of a request.
+pub async fn a_request_outlasts_the_end_of_a_rebuild(test: TestDb) -> Result<()> {
+    let bank = Bank::open(&test, Kind::Aggregate, &[1]).await?;
+    let (db, name) = (Spy::new(test.db.clone()), bank.name());
+    let swap =
+        || Some(Statement::new("UPDATE ev_projection SET generation = building, building = 0"));
+    bank.run().await?;
+    assert_eq!(admin::rebuild(&*db, name).await?, 2);
+
+    *db.overtaking.lock() = swap();
+    assert_eq!(admin::rebuild(&*db, name).await?, 3);
+    *db.overtaking.lock() = swap();
+    assert_eq!(admin::reset(&*db, name).await?, 4);
     Ok(())
 }
 

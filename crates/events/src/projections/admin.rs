@@ -16,6 +16,9 @@ use crate::schema;
 /// Most failures that [`failures`] returns.
 const FAILURES_MAX: usize = 1000;
 
+/// Most attempts of [`reset`] and [`rebuild`].
+const PLANS_MAX: usize = 16;
+
 /// State of a projection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
@@ -273,28 +276,56 @@ pub async fn retry(db: &dyn Database, name: &str, aggregate: Option<&str>) -> Re
 ///
 /// If its log was dropped, the projection moves to the new log of that name.
 pub async fn reset(db: &dyn Database, name: &str) -> Result<u64, Error> {
-    let projection = load_rebuildable(db, name).await?;
-    let new = projection.active.max(projection.building) + 1;
-    let mut statements = vec![projection.set_generations(new, 0)];
-    if let Some(dropped) = projection.dropped_log()
-        && let Some(log) = LogTable::find(db, "log", dropped).await?
-    {
-        let update = Statement::new("UPDATE ev_projection SET log_id = ?2 WHERE name = ?1");
-        statements.push(update.bind(name).bind(log.id()));
-    } else {
-        projection.check_not_dropped()?;
-    }
-    change(db, &projection, statements).await.map(|()| new)
+    begin_generation(db, name, Start::AtOnce).await
 }
 
 /// Has a new generation built while the old one stays in use. The projector swaps them when the new
 /// one has caught up. Returns the new generation, also if it was being built already.
 pub async fn rebuild(db: &dyn Database, name: &str) -> Result<u64, Error> {
-    let projection = load_rebuildable(db, name).await?;
-    projection.check_not_dropped()?;
-    let new = projection.active + 1;
-    let begin = projection.set_generations(projection.active, new);
-    change(db, &projection, vec![begin]).await.map(|()| new)
+    begin_generation(db, name, Start::WhenBuilt).await
+}
+
+/// When a new generation comes into use.
+#[derive(Clone, Copy)]
+enum Start {
+    AtOnce,
+    WhenBuilt,
+}
+
+/// Plans again if the generations have changed since they were read, as when a rebuild ends.
+async fn begin_generation(db: &dyn Database, name: &str, start: Start) -> Result<u64, Error> {
+    for _ in 0..PLANS_MAX {
+        let projection = load_rebuildable(db, name).await?;
+        let (new, statements) = match start {
+            Start::AtOnce => plan_reset(db, &projection).await?,
+            Start::WhenBuilt => plan_rebuild(&projection)?,
+        };
+        match projection.request(db, statements).await {
+            Err(DbError::Unmet { .. }) => {}
+            changed => return Ok(changed.map(|_| new)?),
+        }
+    }
+    Err(Error::Invalid(format!("the generations of the projection {name} keep changing")))
+}
+
+async fn plan_reset(db: &dyn Database, of: &Registration) -> Result<(u64, Vec<Statement>), Error> {
+    let new = of.active.max(of.building) + 1;
+    let mut statements = vec![of.set_generations(new, 0)];
+    if let Some(dropped) = of.dropped_log()
+        && let Some(log) = LogTable::find(db, "log", dropped).await?
+    {
+        let update = Statement::new("UPDATE ev_projection SET log_id = ?2 WHERE name = ?1");
+        statements.push(update.bind(&of.name).bind(log.id()));
+    } else {
+        of.check_not_dropped()?;
+    }
+    Ok((new, statements))
+}
+
+fn plan_rebuild(of: &Registration) -> Result<(u64, Vec<Statement>), Error> {
+    of.check_not_dropped()?;
+    let new = of.active + 1;
+    Ok((new, vec![of.set_generations(of.active, new)]))
 }
 
 async fn load(db: &dyn Database, name: &str) -> Result<Registration, Error> {
@@ -311,19 +342,6 @@ async fn load_rebuildable(db: &dyn Database, name: &str) -> Result<Registration,
     let why = "does not allow that, because its effects would happen twice: see can_rebuild";
     let refused = Error::Invalid(format!("the projection {name} {why}"));
     if projection.can_rebuild { Ok(projection) } else { Err(refused) }
-}
-
-async fn change(
-    db: &dyn Database,
-    of: &Registration,
-    statements: Vec<Statement>,
-) -> Result<(), Error> {
-    match of.request(db, statements).await {
-        Err(DbError::Unmet { .. }) => {
-            Err(Error::Invalid(format!("the projection {} has just changed: look again", of.name)))
-        }
-        changed => Ok(changed.map(drop)?),
-    }
 }
 
 async fn describe(db: &dyn Database, projection: Registration) -> Result<Status, Error> {
