@@ -184,7 +184,6 @@ impl NodeGate {
         vec![
             tokio::spawn(async move { passing.guard().await }),
             tokio::spawn(async move { keeping.keep_nodes().await }),
-            tokio::spawn(gate_commits::keep_noted(self.member.clone())),
         ]
     }
 

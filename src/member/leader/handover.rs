@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::try_join;
 use futures::stream::{FuturesOrdered, StreamExt as _};
+use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 use super::Leader;
@@ -23,6 +24,9 @@ const SUCCESSION_MAX: Duration = Duration::from_secs(8);
 
 /// Longest wait for pending writes while the disk is stalled. They may never end.
 const STALLED_WRITES_MAX: Duration = Duration::from_secs(1);
+
+/// Longest wait for those who [delay](Leader::delay_handover) a handover.
+const DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// Largest number of log entries that a voter may lack when it is chosen as the next leader. Writes
 /// are paused while that voter receives the missing entries.
@@ -220,12 +224,19 @@ impl Leader {
         }
     }
 
+    /// Lets a handover wait, at most for [`DELAY_MAX`], until the result is dropped. This is for two
+    /// commits that belong together.
+    pub(crate) async fn delay_handover(&self) -> RwLockReadGuard<'_, ()> {
+        self.handover.read().await
+    }
+
     /// Pauses writes, and waits until `to` has all log entries. Returns false if `to` is lost.
     async fn bring_level(&self, to: NodeId) -> bool {
         if self.shared.disk_watch.is_stalled() {
             // Writes that are still pending then end as after any other loss of leadership.
             let _ = tokio::time::timeout(STALLED_WRITES_MAX, self.pause_writes()).await;
         } else {
+            let _undisturbed = tokio::time::timeout(DELAY_MAX, self.handover.write()).await;
             self.pause_writes().await;
         }
 

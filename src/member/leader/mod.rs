@@ -56,6 +56,8 @@ pub(crate) struct Leader {
     /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
     last_stamp: tokio::sync::Mutex<Option<Stamp>>,
     transactions: drain::Transactions,
+    /// A handover takes this lock before it pauses writes. Readers delay it.
+    handover: tokio::sync::RwLock<()>,
 }
 
 impl Leader {
@@ -79,6 +81,7 @@ impl Leader {
             has_damaged_copy: AtomicBool::new(false),
             last_stamp: tokio::sync::Mutex::default(),
             transactions: drain::Transactions::default(),
+            handover: tokio::sync::RwLock::default(),
         })
     }
 

@@ -2,16 +2,16 @@
 //! gate writes from the first start of a cluster on, so the version alone does not show that.
 //!
 //! The leader notes the version up to which all commits are the gate's. The first commit of a client
-//! leaves that note behind for good.
+//! leaves that note behind for good. A handover of leadership waits for the note.
 //!
 //! *Invariant*: a version is noted only after it is applied. A commit that no leader has noted, as
 //! after a crash or under a leader of 0.17, counts as a client's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 
 use crate::member::{Failure, Member};
 use crate::sqlite::Value;
@@ -31,7 +31,7 @@ const UNNOTED_MAX: usize = 64;
 #[derive(Default)]
 pub(crate) struct GateCommits {
     unnoted: Mutex<Unnoted>,
-    added: Notify,
+    has_news: AtomicBool,
     noting: tokio::sync::Mutex<()>,
 }
 
@@ -51,19 +51,21 @@ impl GateCommits {
         }
         if unnoted.epochs.len() < UNNOTED_MAX {
             unnoted.epochs.insert(version, epoch);
-            self.added.notify_one();
+            self.has_news.store(true, Ordering::Release);
         }
     }
 }
 
-/// Notes the gate's commits as they come, so that the next leader knows them too.
-pub(crate) async fn keep_noted(member: Arc<Member>) {
-    loop {
-        member.gate_commits.added.notified().await;
-        if let Err(error) = note_commits(&member).await {
-            tracing::debug!(%error, "the commits of the schema gate were not noted");
-        }
+/// Runs a request of a gate, and notes what it has committed, so that the next leader knows it too.
+pub(crate) async fn run_and_note<T>(member: &Arc<Member>, request: impl Future<Output = T>) -> T {
+    let _no_handover = member.leader.delay_handover().await;
+    let outcome = request.await;
+    if member.gate_commits.has_news.swap(false, Ordering::Acquire)
+        && let Err(error) = note_commits(member).await
+    {
+        tracing::debug!(%error, "the commits of the schema gate were not noted");
     }
+    outcome
 }
 
 async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {

@@ -22,6 +22,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use crate::member::gate_commits;
 use crate::server::client::records::{Ended, SessionRecord};
 use crate::server::client::{Client, Protocol, memory};
 use crate::server::context::ConnectionContext;
@@ -389,10 +390,14 @@ impl Gateway {
                 continue;
             };
             self.socket.running_bytes = frame_bytes(&frame);
-            tokio::select! {
-                biased;
-                sent = self.answer(frame) => sent?,
-                () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+            if let Some(member) = self.client.member_if_gate() {
+                Box::pin(gate_commits::run_and_note(&member, self.answer(frame))).await?;
+            } else {
+                tokio::select! {
+                    biased;
+                    sent = self.answer(frame) => sent?,
+                    () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
+                }
             }
             answered += 1;
             interrupted = self.record.is_asked_to_end();

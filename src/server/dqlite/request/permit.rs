@@ -3,8 +3,10 @@
 //! *Invariant*: [`need_of`] has no arm for "all other requests". So a new request cannot be served
 //! before its need is decided.
 
+use std::sync::Arc;
+
 use crate::access::{Denied, Need};
-use crate::member::gate_commits;
+use crate::member::{Member, gate_commits};
 use crate::server::admin::Operation;
 use crate::server::net::accepted::Origin;
 use quire_base::Permission;
@@ -130,6 +132,11 @@ impl DqliteConnection {
             self.client.caller.show_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));
         }
+    }
+
+    /// Returns the member, if the client is a schema gate that has opened its database.
+    pub(crate) fn member_if_gate(&self) -> Option<Arc<Member>> {
+        (self.options.is_gate && self.has_database()).then(|| self.client.member().clone())
     }
 
     /// True when the client has any role. An unauthenticated client may send only small frames.

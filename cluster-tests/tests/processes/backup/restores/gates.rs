@@ -42,9 +42,14 @@ async fn lose(schema: &TempDir, save: &str) -> Result<(Cluster, String)> {
 async fn the_manuals_command_fills_a_gated_cluster_after_a_change_of_leader() -> Result<()> {
     let schema = tempfile::tempdir()?;
     let (_old, place) = lose(&schema, "archive on").await?;
-    let new = start_another_with(gated(3, &schema)?).await?;
+    let mut new = start_another_with(gated(3, &schema)?).await?;
     ensure!(rows(&new, "crm").await.is_err(), "a client comes back, and creates the database");
-    new.transfer(Some(2)).await?;
+    // The gate of a starting node commits, and handovers come in between.
+    new.stop(3)?;
+    new.restart(3)?;
+    for to in [2, 1, 2, 1, 2] {
+        new.transfer(Some(to)).await?;
+    }
 
     let all = format!("restore --all {place} --as-of latest");
     says(&new, &all, 0, &["main: restored", "crm: restored"])?;
