@@ -56,7 +56,7 @@ impl PlaceError {
 pub enum Place {
     Local {
         path: PathBuf,
-        /// A directory that no write creates. See [`Place::never_created`].
+        /// A directory that no write creates. See `Place::never_created`.
         anchor: Option<Arc<Path>>,
     },
     Bucket {
