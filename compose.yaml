@@ -3,13 +3,7 @@
 #   docker compose exec quire-1 quire sql --create shop
 #
 # Plain text and no users, on a network of its own: no port is published.
-#
-# For TLS and users (docs/security.md), make a secret that the nodes' user can read:
-#
-#   sudo quire cert secret /etc/quire-secret && sudo chown 10001 /etc/quire-secret
-#
-# Then replace QUIRE_INSECURE below by `QUIRE_SECRET_FILE: /secret`, and add
-# "/etc/quire-secret:/secret:ro" to the volumes of each node.
+# docs/compose.md has a recipe with TLS, users, an archive and a schema gate.
 
 x-node: &node
   # No `image`: services that build one tag at the same time fail with "already exists".

@@ -14,6 +14,7 @@ use crate::node::security::SECRET_FILE;
 use crate::tls::browser::{BrowserAuthority, Hosts};
 use crate::tls::{Secret, marks};
 
+use quire_base::owners;
 use quire_cli::access::users::user_name;
 use quire_cli::args::parse_timeout;
 use quire_cli::process::{note, say};
@@ -22,7 +23,7 @@ use quire_cli::process::{note, say};
 pub(crate) enum CertCommand {
     /// Write a new secret for a cluster to a file
     Secret {
-        /// The new file
+        /// The new file, or - for standard output
         file: PathBuf,
     },
     /// Print the CA certificates that clients must trust
@@ -67,7 +68,7 @@ impl SecretArgs {
     fn read(&self) -> Result<Secret> {
         let dir = quire_config::local::data_dir(&self.dir);
         let path = self.secret_file.clone().unwrap_or_else(|| dir.join(SECRET_FILE));
-        let bytes = std::fs::read(&path).with_context(|| {
+        let bytes = std::fs::read(&path).map_err(owners::explain(&path)).with_context(|| {
             format!("cannot read the secret {} (see --secret-file)", path.display())
         })?;
         // The command also runs on machines without a member.
@@ -83,6 +84,10 @@ impl SecretArgs {
 
 pub(crate) fn run(command: &CertCommand) -> Result<()> {
     match command {
+        CertCommand::Secret { file } if file == Path::new("-") => {
+            say(Secret::draw().trim_end());
+            Ok(())
+        }
         CertCommand::Secret { file } => write_new(file, &Secret::draw()),
         CertCommand::Ca { secret, browser: true, host } => print_for_browser(&secret.read()?, host),
         CertCommand::Ca { secret, .. } => {
@@ -126,7 +131,9 @@ fn write_new(path: &Path, text: &str) -> Result<()> {
     let file = std::fs::File::options().write(true).create_new(true).mode(0o600).open(path);
     let written =
         file.and_then(|mut file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()));
-    written.with_context(|| format!("cannot write {}", path.display()))?;
+    written
+        .map_err(owners::explain(path))
+        .with_context(|| format!("cannot write {}", path.display()))?;
     say(format_args!("wrote {}", path.display()));
     Ok(())
 }

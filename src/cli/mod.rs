@@ -10,6 +10,7 @@
 //! the node prints the reason of a fatal error.
 
 mod cert;
+mod copy;
 mod dqlite;
 mod image;
 mod recover;
@@ -130,7 +131,15 @@ fn run(cli: Cli) -> Result<ExitCode, CommandError> {
         Action::Serve(args) => serve::run(&args, log)?,
         Action::Client(Command::Cluster(ClusterCommand::Recover(args))) => recover::run(&args)?,
         Action::Client(command) => {
-            let node = NodeRules { functions: functions::register, check_accounts };
+            // `schema check` reads a dump with SQLite before it opens a private copy.
+            if matches!(command, Command::Schema(_)) {
+                crate::sqlite::install_allocator();
+            }
+            let node = NodeRules {
+                functions: functions::register,
+                check_accounts,
+                begin_copy: copy::begin,
+            };
             return quire_cli::run(command, log, node);
         }
         Action::Cert(command) => cert::run(&command)?,

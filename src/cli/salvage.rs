@@ -33,12 +33,16 @@ pub(crate) fn run(args: &SalvageArgs) -> Result<(), CommandError> {
         to.into()
     });
     let databases = salvage::open(&args.dir)?;
-    DirBuilder::new().mode(0o700).create(&to).map_err(|error| match error.kind() {
-        io::ErrorKind::AlreadyExists => {
-            CommandError::Usage(format!("{} exists: name another directory", to.display()))
-        }
-        _ => CommandError::Operation(anyhow::Error::new(error).context(to.display().to_string())),
-    })?;
+    DirBuilder::new().mode(0o700).create(&to).map_err(quire_base::owners::explain(&to)).map_err(
+        |error| match error.kind() {
+            io::ErrorKind::AlreadyExists => {
+                CommandError::Usage(format!("{} exists: name another directory", to.display()))
+            }
+            _ => {
+                CommandError::Operation(anyhow::Error::new(error).context(to.display().to_string()))
+            }
+        },
+    )?;
     if databases.is_empty() {
         say(format_args!("{}: no databases", args.dir.display()));
     }

@@ -16,6 +16,7 @@ use super::executor::SqlExecutor;
 use super::gate_commits::GateCommits;
 use super::health::builds::Builds;
 use super::health::diagnosis::{ClusterStatus, Diagnosis};
+use super::health::outage::Outage;
 use super::health::reach::Reach;
 use super::health::repair::Repair;
 use super::health::stalls::Stalls;
@@ -32,6 +33,7 @@ use crate::raft::network::Network;
 use crate::raft::trust::Progress;
 use crate::raft::{ChangeFailure, Core};
 use crate::sqlite::{Cancel, TempSpace};
+use quire_base::quorum::Reachability;
 use quire_base::{DatabaseId, DatabaseName, Env, Freshness, Memory, NodeId, Role, Worker};
 use quire_config::Config;
 use quire_store::log::Log;
@@ -270,6 +272,7 @@ impl Member {
         pub(crate) async fn releases(&self) -> Vec<(NodeId, Option<Release>)>;
         #[expect(dead_code, reason = "no stored form of this release needs it")]
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
+        pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<Description>);
         pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description>;
         pub(crate) async fn progress(&self) -> Option<Progress>;
         /// Copies all applied pages into the base files. Returns the last log index included.
@@ -408,6 +411,9 @@ impl Member {
         pub(crate) fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn note_stopping(&self);
+        pub(crate) fn note_founders(&self, voices: Vec<(String, Reachability)>);
+        /// Returns the state of the other members, if this node lacks nothing but a leader.
+        pub(crate) fn outage(&self) -> Option<Outage>;
         pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str;
         pub(crate) fn why_out_of_service(&self) -> Option<String>;
         pub(crate) fn are_writes_blocked(&self) -> bool;

@@ -56,7 +56,7 @@ pub(crate) use concerns::{Concern, Concerns};
 pub(crate) use databases::{database, write};
 pub(crate) use description::Description;
 pub(crate) use disk_watch::DiskWatch;
-pub(crate) use health::diagnosis;
+pub(crate) use health::{contacts::trouble as trouble_of_call, diagnosis};
 pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{

@@ -32,6 +32,7 @@ mod no_rows;
 mod offload;
 mod once;
 mod own;
+mod private_copy;
 mod reader;
 mod replay;
 mod route;
@@ -64,6 +65,7 @@ use exit::{Answers, Draft, Drafted};
 use foreign_keys::ForeignKeyState;
 use no_rows::NoRows;
 use once::OnceTransaction;
+pub(crate) use private_copy::PrivateCopy;
 use route::Kind;
 pub(crate) use usage::Usage;
 use work::Work;
@@ -304,10 +306,13 @@ impl Session {
         self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
 
-    /// Removes the time limits of the open transaction. Returns true if a transaction is open, and
+    /// Removes the time limits of the open transaction, and lets other writers wait for it. Returns true if a transaction is open, and
     /// the client may migrate the schema.
     pub(crate) fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction() && self.permission >= Permission::Schema;
+        if let Some(slot) = self.own_slot().filter(|_| self.is_exempt) {
+            slot.begin_migration();
+        }
         self.is_exempt
     }
 

@@ -433,6 +433,10 @@ impl PeerHooks for Hooks {
                     gate.inspect(|gate| gate.note_upgraded());
                     Ok(Bytes::new())
                 }
+                Question::UpdateFailed => {
+                    gate.inspect(|gate| gate.note_failure_of(from, &body));
+                    Ok(Bytes::new())
+                }
                 Question::View | Question::Hashes | Question::Pages | Question::Page => {
                     member.answer_repair(question, &body).await
                 }
@@ -495,6 +499,12 @@ impl PeerHooks for Hooks {
 
     fn join_cluster(&self, cluster: u64) -> io::Result<()> {
         self.change_stored(|stored| stored.in_cluster(cluster))
+    }
+
+    fn append_bytes_max(&self) -> usize {
+        let (member, full) =
+            (self.member.get().and_then(Weak::upgrade), limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX);
+        member.map_or(full, |member| member.memory().scaled(full))
     }
 
     fn has_room(&self) -> bool {

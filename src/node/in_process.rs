@@ -1,5 +1,6 @@
 //! Clients that run in the same process as a node. An application's client reaches the node through
-//! memory, without a socket. The schema gate's client uses only [`KnownServers`] from here.
+//! memory, and the other members as a peer, on [`Channel::Application`]. The schema gate's client
+//! uses only [`KnownServers`] from here.
 //!
 //! *Invariant*: a connection through memory has the same limits and checks as a socket connection.
 
@@ -10,6 +11,8 @@ use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::member::Member;
+use crate::raft::connection::{ConnectError, UNKNOWN_CHANNEL, connect};
+use crate::raft::frames::Channel;
 use crate::server::Listener;
 use quire_base::address;
 use quire_client::{Client, Dial, Options, Server, ServerStore, Stream};
@@ -39,34 +42,60 @@ impl InProcess {
 
     pub(crate) fn client(&self, member: &Arc<Member>, options: Options) -> Client {
         let known = KnownServers::new(member, vec![self.address.clone()]);
-        let dial = Arc::new(InProcessDial { own: self.clone(), others: options.dial.clone() });
+        let (member, given) = (Arc::downgrade(member), options.dial.clone());
+        let dial = Arc::new(InProcessDial { own: self.clone(), member, given });
         Client::with_store(Arc::new(known), Options { dial, ..options })
     }
 }
 
 struct InProcessDial {
     own: InProcess,
-    others: Arc<dyn Dial>,
+    member: Weak<Member>,
+    /// The dialer of the client's options.
+    given: Arc<dyn Dial>,
+}
+
+impl InProcessDial {
+    async fn dial_other(&self, address: &str) -> io::Result<Box<dyn Stream>> {
+        // A dialer of the application may show a certificate, which must limit the client.
+        let Some(member) = self.member.upgrade().filter(|_| self.given.is_default()) else {
+            return self.given.dial(address).await;
+        };
+        let mut listed = member.leadership().members.into_iter().map(|it| it.address);
+        let listed = listed.find(|listed| address::for_clients(listed) == address);
+        let (network, to) = (member.network().clone(), listed.as_deref().unwrap_or(address));
+        // A node that stops must not wait for this attempt.
+        drop(member);
+        match connect(network.dialer(), network.identity(), 0, to, Channel::Application).await {
+            Ok(connection) => connection.into_stream(),
+            // A member of 0.17 takes it as a client from the network.
+            Err(ConnectError::Refused { reason, .. }) if reason.starts_with(UNKNOWN_CHANNEL) => {
+                self.given.dial(address).await
+            }
+            Err(ConnectError::Unreachable { error, .. }) => Err(error),
+            Err(error) => Err(io::Error::other(error)),
+        }
+    }
 }
 
 impl Dial for InProcessDial {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         let address = address::for_clients(address);
-        if address != self.own.address {
-            return self.others.dial(address);
-        }
         Box::pin(async move {
+            if address != self.own.address {
+                return self.dial_other(address).await;
+            }
             let (client, node) = tokio::io::duplex(BUFFER_BYTES);
             match self.own.connections.send(Box::new(node)).await {
                 Ok(()) => Ok(Box::new(client) as Box<dyn Stream>),
                 // The node has stopped. Try a socket: a new node may run at the same address.
-                Err(_) => self.others.dial(address).await,
+                Err(_) => self.given.dial(address).await,
             }
         })
     }
 
     fn needs_callers_runtime(&self) -> bool {
-        self.others.needs_callers_runtime()
+        self.given.needs_callers_runtime()
     }
 }
 

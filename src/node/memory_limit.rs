@@ -1,20 +1,47 @@
-//! Finds the memory that this node may use: the machine's memory, or the limit of the process's
-//! control group (cgroup) if that is smaller.
+//! Finds the memory that this node may use, and fits its buffers to that. It is the machine's memory,
+//! or the limit of the process's control group (cgroup) if that is smaller.
 //!
-//! *Invariant*: a limit that cannot be read or understood is ignored.
+//! *Invariant*: a limit that cannot be read or understood is ignored. No size from here refuses what
+//! a leader has committed.
 
 use std::path::Path;
 
-use quire_base::limits;
+use quire_base::limits::{self, scaled};
 use quire_config::Limits;
+use quire_store::pages::Catalog;
 
 /// The default of `limits.memory` is the memory that this process may use, divided by this number.
 const CLIENTS_PART: u64 = 4;
 
 /// The default of `limits.overlay_bytes` is that of `limits.memory`, divided by this number.
 const OVERLAY_PART: u64 = 8;
-const OVERLAY_BYTES_MIN: u64 = 64 << 20;
+const OVERLAY_BYTES_MIN: usize = 64 << 20;
 const OVERLAY_BYTES_MAX: u64 = 512 << 20;
+
+/// Each page in a temporary file needs some memory too. So uncommitted transactions may fill files
+/// of this many times the node's memory, in which each page is twice: as an image, and in its delta.
+const SPILL_TIMES: u64 = 6;
+
+/// Returns `limits.memory`, or its default.
+pub(crate) fn of_clients(settings: &Limits) -> u64 {
+    settings.memory.unwrap_or_else(default_memory_limit)
+}
+
+/// Fits the buffers of the page store, and the defaults among `settings`, to the node's memory.
+pub(crate) fn fit(settings: &mut Limits, catalog: &Catalog) -> OverlayLimits {
+    let (default_memory, memory) = (default_memory_limit(), of_clients(settings));
+    let overlay = OverlayLimits::of(settings, default_memory);
+    catalog.fit_to_memory(memory);
+    catalog.spill_space().set_heap_bytes_max(overlay.heap_bytes_max);
+    // This limit refuses, so a low `limits.memory` on a large machine does not lower it.
+    let spill_max = default_memory.max(memory).saturating_mul(CLIENTS_PART * SPILL_TIMES);
+    catalog.spill_space().set_bytes_max(spill_max.min(limits::SPILL_BYTES_MAX));
+
+    if settings.run_ahead_bytes == Limits::default().run_ahead_bytes {
+        settings.run_ahead_bytes = scaled(limits::RUN_AHEAD_BYTES_MAX, memory) as u64;
+    }
+    overlay
+}
 
 /// How much may wait for a checkpoint.
 #[derive(Clone, Copy)]
@@ -33,14 +60,16 @@ impl OverlayLimits {
     /// machine, which then has nothing to spare.
     pub(crate) fn of(settings: &Limits, default_memory: u64) -> OverlayLimits {
         let log_bytes = settings.log_keep_bytes;
+        let memory = settings.memory.unwrap_or(default_memory);
         if settings.overlay_bytes > 0 {
             let (checkpoint_bytes, heap_bytes_max) =
-                (settings.overlay_bytes, limits::PAGES_HEAP_BYTES_MAX);
+                (settings.overlay_bytes, scaled(limits::PAGES_HEAP_BYTES_MAX, memory));
             return OverlayLimits { checkpoint_bytes, log_bytes, heap_bytes_max };
         }
 
         let spare = if settings.memory.is_none() { default_memory / OVERLAY_PART } else { 0 };
-        let checkpoint_bytes = spare.clamp(OVERLAY_BYTES_MIN, OVERLAY_BYTES_MAX);
+        let checkpoint_bytes =
+            spare.clamp(scaled(OVERLAY_BYTES_MIN, memory) as u64, OVERLAY_BYTES_MAX);
         let is_disk_sized =
             log_bytes != Limits::default().log_keep_bytes || settings.disk_budget.is_some();
         OverlayLimits {
@@ -53,7 +82,7 @@ impl OverlayLimits {
 }
 
 #[allow(clippy::disallowed_methods, reason = "these files are the kernel's")]
-pub(crate) fn default_memory_limit() -> u64 {
+fn default_memory_limit() -> u64 {
     let read = |path: &str| std::fs::read_to_string(path).ok();
     let bytes = memory_bytes(&read).map(|bytes| bytes / CLIENTS_PART);
     bytes.unwrap_or(limits::CLIENTS_MEMORY_BYTES_MAX).max(limits::CLIENTS_MEMORY_BYTES_MIN)
@@ -76,20 +105,24 @@ fn memory_bytes(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
 /// be in the root directory of the cgroup file system, so the root is read too.
 fn group_limits(line: &str, read: &dyn Fn(&str) -> Option<String>) -> Vec<u64> {
     let mut parts = line.splitn(3, ':').skip(1);
-    let (root, file) = match parts.next() {
-        Some("") => ("/sys/fs/cgroup", "memory.max"),
+    // Above `memory.high`, the kernel throttles a process nearly to a halt.
+    let (root, files): (_, &[&str]) = match parts.next() {
+        Some("") => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
         Some(names) if names.split(',').any(|name| name == "memory") => {
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes", "memory.stat"])
         }
         _ => return Vec::new(),
     };
     let path = parts.next().unwrap_or_default().trim_matches('/');
-    // Without a limit the file says "max", or a number that is larger than any machine's memory.
-    let limit = |group: &Path| {
+    // Without a limit a file says "max", or a number that is larger than any machine's memory.
+    let limit = |group: &Path, file: &str| {
         let text = read(&format!("{root}/{}/{file}", group.display()))?;
-        text.trim().parse().ok()
+        // This line of `memory.stat` includes the parents that a container cannot see.
+        let of_parents = text.lines().find_map(|it| it.strip_prefix("hierarchical_memory_limit"));
+        of_parents.unwrap_or(&text).trim().parse().ok()
     };
-    Path::new(path).ancestors().filter_map(limit).collect()
+    let groups = Path::new(path).ancestors();
+    groups.flat_map(|group| files.iter().filter_map(move |file| limit(group, file))).collect()
 }
 
 #[cfg(test)]
@@ -116,6 +149,11 @@ mod tests {
         let old = ("/proc/self/cgroup", "5:cpu,cpuacct:/x\n4:memory:/docker/1\n");
         let limit = ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "1048576");
         assert_eq!(bytes(&[machine, old, limit]), Some(1 << 20), "a container sees its own root");
+        let high = ("/sys/fs/cgroup/a.slice/b.service/memory.high", "1073741824\n");
+        assert_eq!(bytes(&[machine, group, max("max\n"), high]), Some(1 << 30));
+        let parents =
+            ("/sys/fs/cgroup/memory/memory.stat", "rss 7\nhierarchical_memory_limit 4096\n");
+        assert_eq!(bytes(&[machine, old, limit, parents]), Some(4096), "a parent is hidden");
         assert_eq!(bytes(&[]), None);
     }
 
@@ -123,7 +161,10 @@ mod tests {
     fn the_overlay_takes_spare_memory_unless_a_setting_limits_it() {
         const MIB: u64 = 1 << 20;
         for (machine, memory, overlay, expected) in [
-            (512, None, 0, (64, 128)),
+            (256, None, 0, (16, 32)),
+            (512, None, 0, (32, 64)),
+            (1024, None, 0, (64, 128)),
+            (8192, Some(64 * MIB), 0, (16, 32)),
             (8192, None, 0, (256, 512)),
             (65_536, None, 0, (512, 1024)),
             (8192, Some(4096 * MIB), 0, (64, 128)),

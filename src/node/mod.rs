@@ -57,7 +57,7 @@ use quire_base::threads::{Threads, enter_consensus};
 use quire_base::{Env, Executor, Memory, limits};
 use quire_client::{Client, Dial, Options};
 use quire_disk::Disk;
-use quire_schema::Gate;
+use quire_schema::{Gate, Module};
 use quire_store::log::Log;
 use quire_store::pages::Catalog;
 
@@ -67,7 +67,6 @@ use gate::{NodeGate, Program};
 use hosted::emptied;
 use hosted::founder::{self, Founder};
 use in_process::InProcess;
-use memory_limit::{OverlayLimits, default_memory_limit};
 use recovery::losses::LossWatch;
 use recovery::{ended, losses, relist, silence};
 use startup::checks::{
@@ -160,13 +159,42 @@ impl Drop for Running {
 impl Node {
     /// Starts a node on its own threads. It runs until it is stopped or dropped.
     pub async fn start(config: Config) -> Result<Node, NodeError> {
+        Node::start_with(config, None).await
+    }
+
+    /// Starts a node with a schema gate for these updates, in the place of `schema.dir`. The last
+    /// member that gets new updates applies them for all. Call [`Node::wait_ready`] before you use
+    /// the gate's database, which is `main` unless `config.schema.database` names another.
+    ///
+    /// ```no_run
+    /// # async fn example(config: quire::node::Config) -> anyhow::Result<()> {
+    /// use quire::client::Options;
+    /// use quire::node::Node;
+    /// use quire::schema::Module;
+    ///
+    /// let updates = Module::files("app", [("0001_note.sql", "CREATE TABLE note(text TEXT);")])?;
+    /// let node = Node::start_with_schema(config, updates).await?;
+    /// node.wait_ready().await?;
+    /// let main = node.client(Options::default()).database("main");
+    /// main.execute("INSERT INTO note VALUES ('replicated')", ()).await?;
+    /// node.stop().await;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// If an update fails, the node keeps its vote, and [`Node::gate`] has the error.
+    pub async fn start_with_schema(mut config: Config, updates: Module) -> Result<Node, NodeError> {
+        config.schema.is_embedded = true;
+        Node::start_with(config, Some(updates)).await
+    }
+
+    async fn start_with(config: Config, updates: Option<Module>) -> Result<Node, NodeError> {
         let wrong = |error: ConfigError| NodeError::Configuration(error.to_string());
         config.validate().map_err(wrong)?;
         on_own_threads(|clients| async move {
             let names = Names::of_system();
             let config = at_own_address(config, &names).await?;
             config.validate().map_err(wrong)?;
-            Program::read(&config)?;
+            let program = Program::of(&config, updates)?;
             security::check(&config)?;
             let (listener, disk) = claim(&config, &names).await?;
             let config = security::with_secret(config, &*disk, &names).await?;
@@ -177,7 +205,7 @@ impl Node {
                 disk,
                 env: Env::real(),
             };
-            Node::assemble(config, on, Some(names), Some(clients), true).await
+            Node::assemble(config, program, on, Some(names), Some(clients), true).await
         })
         .await
     }
@@ -188,13 +216,14 @@ impl Node {
     #[doc(hidden)]
     pub async fn start_on(config: Config, on: Surroundings) -> Result<Node, NodeError> {
         let names = on.lookup.clone().map(Names::new);
+        let program = Program::of(&config, None)?;
         if on.env.executor == Executor::Inline {
-            return Node::assemble(config, on, names, None, false).await;
+            return Node::assemble(config, program, on, names, None, false).await;
         }
         on_own_threads(|clients| async move {
             let listener = on.listener.move_here().map_err(failed("the listener"))?;
             let on = Surroundings { listener, ..on };
-            Node::assemble(config, on, names, Some(clients), false).await
+            Node::assemble(config, program, on, names, Some(clients), false).await
         })
         .await
     }
@@ -204,6 +233,7 @@ impl Node {
     /// the real directory `config.data_dir`, which then gets a control socket.
     async fn assemble(
         mut config: Config,
+        program: Option<Program>,
         on: Surroundings,
         names: Option<Names>,
         clients: Option<Handle>,
@@ -216,7 +246,11 @@ impl Node {
             dialer = Arc::new(NamedDial { names, plain: dialer, exempt });
         }
         let (disk_watch, disk) = DiskWatch::wrap(disk, env.executor);
-        let program = Program::read(&config)?;
+        // A command that finds this socket waits for the start, instead of trying the port.
+        let of_host = config.hosted.as_ref().and_then(|hosted| hosted.control_dir.as_ref());
+        let control_dir = has_directory.then_some(&config.data_dir).or(of_host);
+        let (control_listener, control) =
+            control_dir.and_then(|dir| security::bind_control(dir)).unzip();
         let tls = security::load(&config)?;
         let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
         StoredIdentity::load(&*disk)?;
@@ -265,9 +299,7 @@ impl Node {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }
         let catalog = Arc::new(Catalog::open(disk.clone()).map_err(cannot_open)?);
-        let default_memory = default_memory_limit();
-        let overlay = OverlayLimits::of(&config.limits, default_memory);
-        catalog.spill_space().set_heap_bytes_max(overlay.heap_bytes_max);
+        let overlay = memory_limit::fit(&mut config.limits, &catalog);
         finish_install(&log, &catalog)?;
         // Measures the free space now, so that a node with a full disk refuses even the first
         // entries that a leader sends.
@@ -355,7 +387,7 @@ impl Node {
             network,
             catalog,
             space,
-            memory: Memory::new(config.limits.memory.unwrap_or(default_memory)),
+            memory: Memory::new(memory_limit::of_clients(&config.limits)),
             disturbed,
             apply: machine.worker().clone(),
             lease: lease.clone(),
@@ -417,10 +449,6 @@ impl Node {
             clients: clients.clone(),
         };
         let (in_process, arriving) = InProcess::new(&config);
-        let of_host = config.hosted.as_ref().and_then(|hosted| hosted.control_dir.as_ref());
-        let control_dir = has_directory.then_some(&config.data_dir).or(of_host);
-        let bound = control_dir.and_then(|dir| security::bind_control(dir));
-        let (control_listener, control) = bound.unzip();
         // Only a listener that the node has bound itself may move.
         let at = security::widened_address(&config).unwrap_or(config.listens_at());
         let name = OwnName::watch(at, names.filter(|_| has_directory));
@@ -516,9 +544,12 @@ impl Node {
         &self.address
     }
 
-    /// Makes a client of the cluster. The client reaches this node through memory, without a
-    /// socket. While another node leads, the client connects to that node through
-    /// [`Options::dial`].
+    /// Makes a client of the cluster, which follows the leader. It reaches this node through memory,
+    /// and the other members with this node's identity. So it needs no token and no certificate, and
+    /// is an admin. With [`Options::token`], it has only the roles of that token.
+    ///
+    /// It is an ordinary client: a leader whose schema gate is closed refuses it. If you set
+    /// [`Options::dial`], it reaches the other members through that, as any client would.
     pub fn client(&self, options: Options) -> Client {
         self.in_process.client(&self.member, options)
     }
@@ -588,7 +619,29 @@ impl Node {
         self.gate.as_ref().map(|gate| gate.state())
     }
 
-    /// Waits until the node must stop because of its schema gate, and returns the reason.
+    /// Waits until this node knows a leader, and its schema gate is open if it has one. During an
+    /// upgrade that lasts until all members have this build, and a failed update does not end it.
+    ///
+    /// # Errors
+    ///
+    /// A fatal error has ended the node.
+    pub async fn wait_ready(&self) -> Result<(), NodeError> {
+        let ready = async {
+            // These waits cannot fail, because this node holds the senders.
+            if let Some(mut gate) = self.gate() {
+                let _ = gate.wait_for(|gate| *gate == Gate::Ready).await;
+            }
+            let _ = self.member.watch_leadership().wait_for(|now| now.leader.is_some()).await;
+        };
+        tokio::select! {
+            biased;
+            why = self.wait_fatal() => Err(NodeError::Failed(why)),
+            () = ready => Ok(()),
+        }
+    }
+
+    /// Waits until the schema gate fails in a way for which `quire serve` would exit, and returns the
+    /// reason. The node itself goes on: it votes, and tries again.
     pub async fn wait_gate_failed(&self) -> String {
         match &self.gate {
             Some(gate) => gate.wait_failed().await,

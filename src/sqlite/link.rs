@@ -29,10 +29,13 @@ pub(crate) fn schema_cookie(snapshot: &Snapshot) -> Result<i64, PagesError> {
 /// Version that a connection's transactions begin on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum View {
-    /// The head, which Raft may not have committed. Only this view may write.
+    /// The head, which Raft may not have committed. Only this view can change the database.
     Head,
     /// The applied version. This view never writes.
     Applied,
+    /// The applied version, as a private copy. A transaction may write, but its commit drops the
+    /// changed pages. The connection is of no use afterwards.
+    Copy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -130,7 +133,7 @@ impl Link {
         self.transaction_bytes_max
     }
 
-    /// True while the connection holds the write slot.
+    /// True while the connection holds the write slot, or its private copy is still wanted.
     pub fn may_write(&self) -> bool {
         self.may_write.load(Ordering::Acquire)
     }
@@ -274,7 +277,7 @@ impl Link {
     #[inline]
     pub fn stands(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.
-        self.view == View::Applied
+        self.view != View::Head
             || self.held_epoch.load(Ordering::Relaxed) == self.store.epoch()
             || self.held_stands()
             || planted(Bug::ConnectionReused)

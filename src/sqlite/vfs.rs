@@ -248,6 +248,10 @@ impl MainFile {
         if self.level < ffi::SQLITE_LOCK_RESERVED || self.link.is_private() || within != 0 {
             return Err(ffi::SQLITE_IOERR_WRITE);
         }
+        // This also spares an abandoned copy its rollback, which could take as long as its work.
+        if self.link.view() == View::Copy && !self.link.may_write() {
+            return Err(ffi::SQLITE_IOERR_WRITE);
+        }
         if data.len() != self.link.page_size() {
             return Err(self.fail(PagesError::Refused("SQLite did not write one whole page")));
         }
@@ -325,7 +329,7 @@ impl MainFile {
             }
             let Some(snapshot) = &self.snapshot else { return Err(ffi::SQLITE_IOERR_LOCK) };
             snapshot.check().map_err(|error| self.fail(error))?;
-            if !self.link.is_private() && !snapshot.is_head() {
+            if self.link.view() == View::Head && !self.link.is_private() && !snapshot.is_head() {
                 return Err(ffi::SQLITE_BUSY_SNAPSHOT);
             }
             if !self.link.is_private() && !self.link.may_write() {
@@ -359,6 +363,11 @@ impl MainFile {
         // FCNTL_SYNC comes a second time if SQLite restores the old pages after a failed commit.
         // The publish permit of the first call must be released before this call takes it again.
         self.thaw();
+        if self.link.view() == View::Copy {
+            // Without a delta, nothing is published.
+            self.synced = true;
+            return Ok(());
+        }
         // After a renaming, sessions of the new name have a write slot of their own.
         if self.link.is_ended() {
             return Err(self.fail(PagesError::NotLeader));

@@ -53,7 +53,7 @@ impl Contents {
             let name = format!("{key}_file {}", path.display());
             let bytes = match key {
                 // `Secret::read` needs to see the marks.
-                "secret" => std::fs::read(path),
+                "secret" => std::fs::read(path).map_err(quire_base::owners::explain(path)),
                 _ => quire_base::text::read_lines(path).map(String::into_bytes),
             };
             let bytes = bytes.map_err(|error| format!("{name}: {error}"))?;

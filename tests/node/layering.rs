@@ -80,10 +80,8 @@ fn some_code_has_one_place() {
                 wrong.push(format!("{path}: {code}"));
             }
         };
-        only(
-            "unsafe {",
-            place == "sqlite" || place == "dqlite" || path.ends_with("/static_nss.rs"),
-        );
+        let calls_libc = path.ends_with("/static_nss.rs") || path.ends_with("base/src/threads.rs");
+        only("unsafe {", place == "sqlite" || place == "dqlite" || calls_libc);
         only("openraft::", place == "raft");
         let is_test = path.ends_with("tests.rs") || path.contains("/tests/");
         only("Instant::now()", place != "store" && place != "sqlite" || is_test);

@@ -245,7 +245,7 @@ async fn an_import_behind_a_failed_gate_warns_of_nothing() -> Result<()> {
         .set("schema.dir", &updates.to_string_lossy())
         .set("schema.when_gate_fails", "wait");
     let operator = Operator { cluster: Cluster::start_with(options).await?, dir };
-    let has_failed = async || Ok(operator.cluster.log(1).find("the schema gate is closed"));
+    let has_failed = async || Ok(operator.cluster.log(1).find("the schema gate stays closed"));
     cluster_tests::wait_for("the gate's failure", has_failed).await?;
 
     for _ in 0..2 {

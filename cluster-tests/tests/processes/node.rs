@@ -4,6 +4,7 @@ pub mod alerts;
 pub mod containers;
 pub mod copies;
 pub mod drills;
+pub mod embedded;
 pub mod image;
 pub mod kubernetes;
 pub mod moves;

@@ -69,6 +69,14 @@ fn a_gate_that_decides_alone_is_found() -> Result<()> {
     bail!("the oracle has not found the bug")
 }
 
+/// A rollout that goes on after a failed rehearsal must fail the deployments.
+#[test]
+fn an_ignored_rehearsal_is_found() -> Result<()> {
+    let error = play(1, "--bug rehearsal-ignored").err().context("the bug was not found")?;
+    ensure!(error.to_string().contains("a client has seen an error of a failed update"), "{error}");
+    Ok(())
+}
+
 /// A seed must give the same run again, or a failure could not be repeated.
 #[test]
 #[ignore = "long"]

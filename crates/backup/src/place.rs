@@ -19,7 +19,7 @@ use object_store::path::Path as Key;
 use object_store::{ObjectStore, ObjectStoreExt as _, WriteMultipart};
 use tempfile::NamedTempFile;
 
-use quire_base::limits;
+use quire_base::{limits, owners};
 use quire_disk::directory_of;
 
 use crate::bucket::{Clients, explain};
@@ -187,7 +187,7 @@ impl Place {
         work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
     ) -> Result<T> {
         let path = path.to_owned();
-        self.within(blocking(move || work(&path))).await
+        self.within(blocking(move || work(&path).map_err(owners::explain(&path)))).await
     }
 
     /// Returns the size of this file, or `None` if there is no such file.

@@ -24,6 +24,8 @@ mod level;
 pub mod limits;
 #[cfg(feature = "node")]
 pub mod memory;
+#[cfg(feature = "node")]
+pub mod owners;
 mod permission;
 pub mod phrases;
 pub mod planted;

@@ -21,6 +21,20 @@ pub const CLIENTS_MEMORY_BYTES_MAX: u64 = 1 << 30;
 /// Smallest allowed `limits.memory`.
 pub const CLIENTS_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
+/// The `limits.memory` from which the node's buffers have their full sizes: that of 1 GiB.
+pub const FULL_SIZES_FROM_BYTES: u64 = 256 << 20;
+
+/// Returns the size of a buffer on a node with this `limits.memory`. With little memory, it shrinks
+/// in proportion, down to an eighth. No such size refuses anything: work waits, or uses a file.
+pub const fn scaled(full: usize, memory: u64) -> usize {
+    let eighths = (memory / (FULL_SIZES_FROM_BYTES / 8)) as usize;
+    match eighths {
+        0 => full.div_ceil(8),
+        1..8 => (full * eighths).div_ceil(8),
+        _ => full,
+    }
+}
+
 /// When the clients' memory use falls this far below its peak, the node returns freed memory to the
 /// system.
 pub const CLIENTS_MEMORY_LEFT_BYTES: u64 = 32 << 20;

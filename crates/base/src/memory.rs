@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::phrases::OUT_OF_MEMORY;
+
 /// Part of the budget that one account may take (1/2).
 const ACCOUNT_SHARE: u64 = 2;
 
@@ -40,8 +42,8 @@ pub struct Account {
 /// Error: the budget, or the account's share of it, is used up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "out of memory: clients share limits.memory ({bytes_max} bytes), and one connection gets at \
-     most half of it: request less at a time, or raise the limit"
+    "{OUT_OF_MEMORY} ({bytes_max} bytes), and one connection gets at most half of it: request \
+     less at a time, or raise the limit"
 )]
 pub struct Exhausted {
     pub bytes_max: u64,
@@ -66,6 +68,11 @@ impl Memory {
 
     pub fn bytes_max(&self) -> u64 {
         self.bytes_max
+    }
+
+    /// Returns the [size](crate::limits::scaled) that a buffer has beside this budget.
+    pub fn scaled(&self, full: usize) -> usize {
+        crate::limits::scaled(full, self.bytes_max)
     }
 
     pub fn open_account(self: &Arc<Memory>) -> Arc<Account> {

@@ -23,6 +23,9 @@ pub const ID_USED_BY_STATEMENT: &str = "this request id was used for a statement
 /// Part of the reason for the end of a transaction that has held the write slot for too long.
 pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
 
+/// Part of the error of a statement that has reached `limits.memory`, and of its transaction's end.
+pub const OUT_OF_MEMORY: &str = "out of memory: clients share limits.memory";
+
 /// Ends the error of a statement after its transaction has ended.
 pub const ADVICE_ROLLBACK: &str = ": send ROLLBACK first";
 

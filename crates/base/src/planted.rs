@@ -130,6 +130,8 @@ bugs! {
     // The schema gate.
     /// A node's gate opens only when every row of `quire_nodes` has this node's level.
     GateAlone = "gate-alone",
+    /// An update that fails in its rehearsal stops the rollout.
+    RehearsalIgnored = "rehearsal-ignored",
 }
 
 impl Bug {

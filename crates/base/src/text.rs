@@ -20,17 +20,24 @@ const LINES_BYTES_MAX: u64 = 16 << 20;
 
 /// Reads a file in which line ends and blanks may be data, such as SQL.
 pub fn read(path: &Path) -> io::Result<String> {
-    io::read_to_string(Reader::new(OpenOptions::new().read(true).open(path)?))
+    io::read_to_string(Reader::new(open(path)?))
 }
 
 /// Reads a small file, such as a token or a certificate, and applies [`tidy`].
 pub fn read_lines(path: &Path) -> io::Result<String> {
-    let mut file = OpenOptions::new().read(true).open(path)?.take(LINES_BYTES_MAX);
+    let mut file = open(path)?.take(LINES_BYTES_MAX);
     let text = io::read_to_string(Reader::new(&mut file));
     match file.limit() {
         0 => Err(invalid(format!("it has {} MiB or more", LINES_BYTES_MAX >> 20))),
         _ => Ok(tidy(&text?)),
     }
+}
+
+fn open(path: &Path) -> io::Result<std::fs::File> {
+    let opened = OpenOptions::new().read(true).open(path);
+    #[cfg(feature = "node")]
+    let opened = opened.map_err(crate::owners::explain(path));
+    opened
 }
 
 /// Decodes a text that is in memory.

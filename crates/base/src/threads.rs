@@ -100,16 +100,22 @@ fn before_sleep() {
 
 /// Switches this thread to Linux's `SCHED_BATCH`, or back. Keeps a policy that the operator chose.
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code, reason = "no maintained crate wraps this call for a single thread")]
 fn set_batch_policy(is_batch: bool) {
-    use scheduler::{Policy, get_self_policy, set_self_policy};
-    // `get_self_policy` panics on a policy that the crate `scheduler` does not know.
-    static IS_DEFAULT: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
-        matches!(std::panic::catch_unwind(get_self_policy), Ok(Ok(Policy::Other)))
-    });
+    static IS_DEFAULT: std::sync::LazyLock<bool> =
+        std::sync::LazyLock::new(|| own_policy() == libc::SCHED_OTHER);
     if *IS_DEFAULT {
-        // If the system refuses, the node is only slower.
-        let _ = set_self_policy(if is_batch { Policy::Batch } else { Policy::Other }, 0);
+        let policy = if is_batch { libc::SCHED_BATCH } else { libc::SCHED_OTHER };
+        // SAFETY: the call only reads the parameters. If the system refuses, the node is only slower.
+        unsafe { libc::sched_setscheduler(0, policy, &libc::sched_param { sched_priority: 0 }) };
     }
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[allow(unsafe_code, reason = "no maintained crate wraps this call for a single thread")]
+fn own_policy() -> libc::c_int {
+    // SAFETY: the call takes no pointer.
+    unsafe { libc::sched_getscheduler(0) }
 }
 
 /// Marks this thread as a consensus thread. Called when the node has started.
@@ -354,18 +360,16 @@ fn run(consensus: Runtime, clients: Runtime, end_requested: oneshot::Receiver<La
 
 #[cfg(all(test, target_os = "linux", target_env = "gnu"))]
 mod tests {
-    use scheduler::{Policy, get_self_policy};
-
     use super::*;
 
     /// With the batch policy at all times, short statements would wait behind long ones.
     #[test]
     fn the_batch_policy_lasts_for_one_sleep() {
-        assert!(matches!(get_self_policy(), Ok(Policy::Other)), "tests need the default policy");
+        assert_eq!(own_policy(), libc::SCHED_OTHER, "tests need the default policy");
         expect_requests();
         before_sleep();
-        assert!(matches!(get_self_policy(), Ok(Policy::Batch)));
+        assert_eq!(own_policy(), libc::SCHED_BATCH);
         before_sleep();
-        assert!(matches!(get_self_policy(), Ok(Policy::Other)));
+        assert_eq!(own_policy(), libc::SCHED_OTHER);
     }
 }

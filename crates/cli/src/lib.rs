@@ -47,6 +47,7 @@ use run::{bench, config, up};
 pub struct NodeRules {
     pub functions: data::Functions,
     pub check_accounts: users::CheckAccounts,
+    pub begin_copy: schema::rehearsal::BeginCopy,
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -136,7 +137,7 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode,
         Command::Export(args) => block_on(export::run(&args))??,
         Command::Dump(args) => block_on(dump::run(&args))??,
         Command::Migrate(args) => block_on(migrate::run(&args, args.target()?, node.functions))??,
-        Command::Schema(command) => block_on(schema::run(&command, node.functions))??,
+        Command::Schema(command) => block_on_detached(schema::run(&command, node))??,
         Command::Concurrent(args) => block_on(args.run(concurrent::run))??,
         Command::Reads(args) => block_on(args.run(reads::run))??,
         Command::Changes(args) => block_on(args.run(users::changes))??,

@@ -195,12 +195,23 @@ pub struct Schema {
     /// `wait` includes `when_behind`. Default `exit`.
     #[serde(deserialize_with = "text::word")]
     pub when_gate_fails: WhenBehind,
+    /// True if a node that waits for others first tries its updates on a private copy. Default true.
+    pub rehearse: bool,
+    /// True when the program around the node has given it the updates.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub is_embedded: bool,
 }
 
 impl Schema {
+    /// True when the node has a schema gate.
+    pub fn has_gate(&self) -> bool {
+        self.dir.is_some() || self.is_embedded
+    }
+
     /// True when the node has a gate, and this is its database.
     pub fn guards(&self, database: &str) -> bool {
-        self.dir.is_some() && self.database == database
+        self.has_gate() && self.database == database
     }
 }
 
@@ -447,6 +458,8 @@ impl Default for Schema {
             baseline: 0,
             when_behind: WhenBehind::Exit,
             when_gate_fails: WhenBehind::Exit,
+            rehearse: true,
+            is_embedded: false,
         }
     }
 }

@@ -29,8 +29,8 @@ use rustix::io::retry_on_intr;
 
 use super::closing::OpenFile;
 use super::{Disk, DiskFile, SqliteLock};
-use quire_base::limits;
 use quire_base::threads::note_blocking;
+use quire_base::{limits, owners};
 
 /// Position of SQLite's lock bytes in every database file.
 const PENDING_BYTE: i64 = 0x4000_0000;
@@ -50,7 +50,7 @@ pub struct RealDisk {
 
 /// Creates a directory and its missing parents. Only this user can access them.
 pub fn create_private_dir(path: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(0o700).create(path)
+    DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(owners::explain(path))
 }
 
 /// Options that create or empty a file. Only this user can access the file.
@@ -74,7 +74,8 @@ impl RealDisk {
     /// Opens a data directory and takes its lock. `WouldBlock` when another node holds the lock.
     pub fn open(root: &Path) -> io::Result<Arc<RealDisk>> {
         create_root(root)?;
-        let lock = new_file().truncate(false).open(root.join("lock"))?;
+        let path = root.join("lock");
+        let lock = new_file().truncate(false).open(&path).map_err(owners::explain(&path))?;
         lock.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => io::Error::new(
                 io::ErrorKind::WouldBlock,
@@ -143,11 +144,14 @@ impl RealDisk {
 
 impl Disk for RealDisk {
     fn create(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(new_file().open(self.at(path)?)?, 0))
+        let path = self.at(path)?;
+        Ok(self.file(new_file().open(&path).map_err(owners::explain(&path))?, 0))
     }
 
     fn open(&self, path: &str) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(self.file(OpenOptions::new().read(true).write(true).open(self.at(path)?)?, 0))
+        let path = self.at(path)?;
+        let opened = OpenOptions::new().read(true).write(true).open(&path);
+        Ok(self.file(opened.map_err(owners::explain(&path))?, 0))
     }
 
     fn temp(&self) -> io::Result<Arc<dyn DiskFile>> {
@@ -176,7 +180,8 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        let entries = match std::fs::read_dir(self.at(dir)?) {
+        let path = self.at(dir)?;
+        let entries = match std::fs::read_dir(&path).map_err(owners::explain(&path)) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(error),

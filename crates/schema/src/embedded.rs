@@ -101,7 +101,8 @@ impl Migrations {
         Ok(ran.map(|step| step.file).collect())
     }
 
-    /// Returns the files as a module for the schema gate.
+    /// Returns the files as a module for the schema gate. Unlike [`Migrations::run`], the gate takes
+    /// only [its own form](Module::read) and folders with a directory for each update, as Diesel's.
     ///
     /// # Errors
     ///

@@ -9,6 +9,7 @@
 use std::path::Path;
 
 use quire_base::Fate;
+use quire_base::phrases;
 use quire_client::DriverError;
 use quire_client::wire::code;
 
@@ -58,6 +59,10 @@ impl From<DriverError> for DatabaseError {
         const ABORT: u64 = 4;
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
+            // The node reports this as a lost transaction, but the next would need as much memory.
+            (_, Fate::RetryElsewhere) if error.to_string().contains(phrases::OUT_OF_MEMORY) => {
+                DatabaseErrorKind::Refused
+            }
             // A retry may succeed after a lock conflict, a full disk, an I/O error, a damaged copy
             // of the database, or an aborted statement. SQLite's other errors are final.
             (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {
@@ -177,7 +182,8 @@ pub enum Error {
     /// The SQL of an update in this program differs from the SQL that was applied to the database.
     #[error(
         "update {update} of module {module} was edited after it was applied: restore its text, and \
-         make the change in a new update"
+         make the change in a new update. If another file had its number, put that file back, and \
+         number this one after it"
     )]
     UpdateEdited {
         /// Name of the module.
@@ -284,7 +290,7 @@ impl Error {
         }
     }
 
-    fn database(&self) -> Option<&DatabaseError> {
+    pub(crate) fn database(&self) -> Option<&DatabaseError> {
         match self.root() {
             Error::Database(error) | Error::Statement { cause: error, .. } => Some(error),
             _ => None,

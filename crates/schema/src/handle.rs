@@ -30,6 +30,7 @@ use super::nodes;
 use super::schema::{Module, Schema};
 use derived::Derived;
 use instance::Instance;
+use quire_base::Fate;
 use quire_client::{Options, ServerStore};
 use quire_disk::Disk;
 
@@ -81,8 +82,10 @@ struct Inner {
     exclusive: Arc<tokio::sync::RwLock<()>>,
     /// A check of the gate holds this lock for reading, and a heartbeat for writing.
     passing: tokio::sync::RwLock<()>,
-    /// Nodes that the last check had to wait for, so that the log does not repeat them.
-    awaited: Mutex<Vec<String>>,
+    /// Nodes that the last check had to wait for.
+    awaited: Mutex<Vec<nodes::NodeRow>>,
+    /// True when the last check has failed while it changed the schema.
+    has_update_failed: AtomicBool,
     /// True when the last refusal was only for the levels of other nodes.
     fits_database: AtomicBool,
     instance: Mutex<Instance>,
@@ -106,6 +109,7 @@ impl Cluster {
                 exclusive: Arc::default(),
                 passing: tokio::sync::RwLock::default(),
                 awaited: Mutex::default(),
+                has_update_failed: AtomicBool::new(false),
                 fits_database: AtomicBool::new(false),
                 instance: Mutex::default(),
                 derived: Mutex::default(),
@@ -210,6 +214,18 @@ impl Cluster {
         }
     }
 
+    /// Returns the nodes that the last successful check had to wait for.
+    #[doc(hidden)]
+    pub fn awaited(&self) -> Vec<nodes::NodeRow> {
+        self.inner.awaited.lock().clone()
+    }
+
+    /// True when the last check has failed in an update, or in the patch file.
+    #[doc(hidden)]
+    pub fn has_update_failed(&self) -> bool {
+        self.inner.has_update_failed.load(Ordering::Relaxed)
+    }
+
     /// Writes this node's level into `quire_nodes`. Then updates the schema, unless other nodes
     /// must be upgraded first. They need not be for [compatible](Module::with_compatible) updates.
     /// A registered node whose build can use the database may start beside newer nodes.
@@ -294,7 +310,7 @@ impl Cluster {
             in_doubt |= error.is_outcome_unknown();
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
-        self.log_awaited(&tried.awaited);
+        self.note_awaited(&tried.awaited);
         let status = tried.behind.map_or(Status::Ready, Status::Waiting);
         self.attend(&own, status);
         if status != Status::Ready {
@@ -316,10 +332,14 @@ impl Cluster {
         Ok((Status::Ready, None))
     }
 
-    fn log_awaited(&self, awaited: &[String]) {
+    fn note_awaited(&self, awaited: &[nodes::NodeRow]) {
+        let names = |rows: &[nodes::NodeRow]| {
+            Vec::from_iter(rows.iter().map(|row| format!("{} (id {})", row.name, row.id)))
+                .join(", ")
+        };
         let before = std::mem::replace(&mut *self.inner.awaited.lock(), awaited.to_vec());
-        if !awaited.is_empty() && before != awaited {
-            let nodes = awaited.join(", ");
+        let nodes = names(awaited);
+        if !awaited.is_empty() && names(&before) != nodes {
             let command = if self.inner.parts.is_member { "cluster" } else { "schema" };
             tracing::info!(
                 behind = awaited.len(),
@@ -356,6 +376,9 @@ impl Cluster {
             Err(_) => Err(deadline.error(DatabaseErrorKind::Busy)),
         };
         deadline.extend(migrating.get().map(Instant::elapsed).unwrap_or_default());
+        let is_final = tried.as_ref().is_err_and(|error| error.fate() == Fate::Reject);
+        let has_update_failed = is_final && migrating.get().is_some();
+        self.inner.has_update_failed.store(has_update_failed, Ordering::Relaxed);
 
         if let Err(Error::NodeBehind | Error::Inconsistent) = tried
             && let Some(registration) = &own.registration

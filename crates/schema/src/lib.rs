@@ -38,7 +38,7 @@
 //! |---|---|
 //! | `builder` | the parts of a [`Cluster`] and their defaults |
 //! | `handle` | [`Cluster`]: opens the database, passes the gate, runs transactions |
-//! | `gate` | levels, and how a node joins, publishes, waits and migrates |
+//! | `gate` | levels, and how a node joins, publishes, waits, rehearses and migrates |
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
@@ -103,6 +103,8 @@ pub use foreign_keys::{FIRE_ACTIONS, foreign_keys_switch};
 pub use gate::derived::Claim;
 pub use gate::join::{Registration, accept};
 pub use gate::level::{ApiExtensions, BasicApiExtensions, Detail, Extensions, Level};
+#[doc(hidden)]
+pub use gate::rehearsal::rehearse;
 pub use gate::status::{Gate, NodeStatus};
 pub use gate::wait::{Notify, Polling, Signal, WaitOptions, Watch, WhenBehind};
 pub use gate::{PATCH_FILE, UNCLUSTERED};
@@ -110,5 +112,6 @@ pub use handle::{Cluster, Exclusive, Status};
 #[doc(hidden)]
 pub use include_dir;
 pub use old_names::{OLD_NAMES_QUERY, with_present_names};
+pub use schema::Rehearsed;
 pub use schema::files::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
 pub use schema::{Change, Check, Finish, Hook, Module, Schema, Update, script, stray_files};

@@ -249,6 +249,10 @@ pub async fn statuses(
     Ok(nodes.into_iter().map(with_status).collect())
 }
 
+/// Status of a member on which an update has failed. The table of nodes does not show that.
+#[doc(hidden)]
+pub const FAILED: &str = "Failed";
+
 /// Returns a node and its status as a line of a report for operators.
 #[doc(hidden)]
 pub fn report(node: NodeRow, status: &NodeStatus) -> SchemaNode {

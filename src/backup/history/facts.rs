@@ -12,11 +12,10 @@ use anyhow::Result;
 use futures::FutureExt as _;
 use futures::future::RemoteHandle;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::Instant;
 
 use super::origin::Provenance;
-use super::storage::Storage;
 use super::tenure::{Tenure, read_entry};
 use crate::member::archives::{self, Archive, EVERY_MIN};
 use crate::member::gate_commits::Proof;
@@ -356,10 +355,10 @@ async fn keep_written(
     mut changes: watch::Receiver<Wanted>,
     outcome: Arc<Mutex<Outcome>>,
 ) {
-    let storage = Storage::new(destination);
+    let place = OnceCell::new();
     loop {
         let Wanted { facts, keep_ms, .. } = changes.borrow_and_update().clone();
-        let written = write(&storage, facts).await;
+        let written = write(&destination, &place, facts).await;
         let error = written.as_ref().err().map(|error| format!("{error:#}"));
         if error.is_some() && outcome.lock().error != error {
             tracing::warn!(error, "cannot archive the list of databases");
@@ -382,8 +381,8 @@ async fn keep_written(
 }
 
 /// Returns the facts of the other copies of the cluster.
-async fn write(storage: &Storage, facts: Facts) -> Result<Vec<Facts>> {
-    let place = storage.place().await?;
+async fn write(destination: &str, place: &OnceCell<Place>, facts: Facts) -> Result<Vec<Facts>> {
+    let place = place.get_or_try_init(|| Place::parse(destination)).await?;
     // Nothing may go into a mount point without its storage.
     check_mark(place).await?;
     facts.publish(place).await

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use quire_backup::Place;
 use quire_backup::history::Directory;
+use quire_base::Memory;
 
 use super::pace::Pace;
 
@@ -39,13 +40,13 @@ pub(super) struct Storage {
 }
 
 impl Storage {
-    pub(super) fn new(destination: String) -> Storage {
+    pub(super) fn new(destination: String, memory: &Memory) -> Storage {
         Storage {
             destination,
             place: OnceCell::new(),
             listings: Semaphore::new(LISTINGS_MAX),
-            rounds: Semaphore::new(ROUNDS_MAX),
-            backups: Semaphore::new(BACKUPS_MAX),
+            rounds: Semaphore::new(memory.scaled(ROUNDS_MAX)),
+            backups: Semaphore::new(memory.scaled(BACKUPS_MAX)),
             retries: tokio::sync::Mutex::default(),
             recovered: Notify::new(),
             found_at: Mutex::default(),

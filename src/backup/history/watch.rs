@@ -184,9 +184,10 @@ fn run_archivers(
         });
 
         if let Entry::Vacant(vacant) = running.entry(key) {
-            let storage = storages
-                .entry(archive.destination.clone())
-                .or_insert_with_key(|destination| Arc::new(Storage::new(destination.clone())));
+            let storage =
+                storages.entry(archive.destination.clone()).or_insert_with_key(|destination| {
+                    Arc::new(Storage::new(destination.clone(), member.memory()))
+                });
             vacant.insert(Running::start(Upkeep {
                 member: member.clone(),
                 archive: archive.clone(),

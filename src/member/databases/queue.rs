@@ -7,8 +7,10 @@
 //! - A working holder gets *overtime*, until the first *patient* client would give up. A patient
 //!   client has a timeout longer than the limit. The others fail meanwhile, as they do in SQLite.
 //!
-//! *Invariant*: no client times out during a grace, and no patient one during overtime. Afterwards
-//! they get that time back. A background write ends no holder.
+//! A *migration* is never ended. Clients wait for it, as they wait for a closed schema gate.
+//!
+//! *Invariant*: no client times out during a grace or a migration, and no patient one during
+//! overtime. Afterwards they get that time back. A background write ends no holder.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -115,6 +117,7 @@ struct Tenure {
     anyone_waited: Stopwatch,
     grace: Option<Grace>,
     overtime_since: Option<Duration>,
+    migration_since: Option<Duration>,
     /// A holder may wake from a grace only to freeze. Clients stay until that would show.
     watched_until: Duration,
 }
@@ -182,8 +185,9 @@ impl Queue {
             return Duration::ZERO;
         }
 
-        let Tenure { grace, overtime_since, watched_until, .. } = &self.tenure;
-        if grace.is_some() || (overtime_since.is_some() && ticket.is_patient()) {
+        let Tenure { grace, overtime_since, migration_since, watched_until, .. } = &self.tenure;
+        let all_wait = grace.is_some() || migration_since.is_some();
+        if all_wait || (overtime_since.is_some() && ticket.is_patient()) {
             return MARGIN;
         }
         let gives_up = ticket.deadline().saturating_add(ticket.credit).max(*watched_until);
@@ -206,6 +210,7 @@ impl Queue {
     pub(super) fn advance(&mut self, now: Duration) -> Option<Ticket> {
         self.end_grace(now);
         self.end_overtime(now);
+        self.end_migration(now);
         self.tenure = Tenure::default();
         self.turns += 1;
 
@@ -284,6 +289,17 @@ impl Queue {
         }
         self.caught_up_at = self.caught_up_at.max(now) + added;
         self.tenure.watched_until = now + limits::IDLE_WRITER_MAX + MARGIN;
+    }
+
+    pub(super) fn begin_migration(&mut self, now: Duration) {
+        self.tenure.migration_since.get_or_insert(now);
+    }
+
+    fn end_migration(&mut self, now: Duration) {
+        let Some(since) = self.tenure.migration_since.take() else { return };
+        for ticket in &mut self.waiting {
+            ticket.credit += now.saturating_sub(since.max(ticket.turn.since)) + MARGIN;
+        }
     }
 
     fn end_overtime(&mut self, now: Duration) {

@@ -122,6 +122,11 @@ impl SlotGuard {
         }
     }
 
+    /// Lets clients wait beyond their timeouts, until this holder gives the slot back.
+    pub(crate) fn begin_migration(&self) {
+        self.shared.line.lock().begin_migration(self.shared.clock.monotonic());
+    }
+
     /// Returns the waiting time of others that counts against the limit `idle`.
     pub(crate) fn waited(&self, idle: Limit) -> Duration {
         self.shared.line.lock().waited(idle, self.shared.clock.monotonic())

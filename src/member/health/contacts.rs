@@ -24,6 +24,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(2);
 /// Why a member cannot store a vote.
 pub(super) const STALLED: &str = "has a stalled disk";
 
+pub(super) const REFUSED: &str = "refused the connection";
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Contact {
     pub answered: Option<Instant>,
@@ -103,7 +105,7 @@ impl Contacts {
 }
 
 /// Describes the error of a ping. Returns `None` if the member answered, even with a refusal.
-pub(super) fn trouble(error: Option<CallError>) -> Option<String> {
+pub(crate) fn trouble(error: Option<CallError>) -> Option<String> {
     let error = match error? {
         CallError::Refused(_) => return None,
         CallError::Late | CallError::Lost => return Some("does not answer".to_owned()),
@@ -111,7 +113,7 @@ pub(super) fn trouble(error: Option<CallError>) -> Option<String> {
     };
     Some(match &*error {
         ConnectError::Unreachable { error, .. } => match error.kind() {
-            ErrorKind::ConnectionRefused => "refused the connection".to_owned(),
+            ErrorKind::ConnectionRefused => REFUSED.to_owned(),
             ErrorKind::TimedOut => "does not answer".to_owned(),
             _ => format!("cannot be reached ({error})"),
         },

@@ -18,6 +18,7 @@ use tokio::time::{Instant, MissedTickBehavior, timeout};
 use super::commits::CommitWatch;
 use super::contacts::{Contact, Contacts, STALLED};
 use super::lag::Lag;
+use super::outage::Outage;
 use super::reach::Reach;
 use super::stalls::Stalls;
 use crate::member::membership::Membership;
@@ -26,6 +27,7 @@ use crate::member::{DiskSpace, Shared};
 use crate::raft::CoreView;
 use crate::raft::trust::Certainty;
 use quire_base::phrases::NO_LEADER;
+use quire_base::quorum::Reachability;
 use quire_base::{Freshness, MemberInfo, NodeId, Role, limits, quorum};
 
 /// Shortest time without a leader or a quorum before the diagnosis starts. At about this time, the
@@ -54,6 +56,8 @@ pub(crate) struct Diagnosis {
     commits: CommitWatch,
     /// The leader that has shown by a ping that it hears no quorum, until it says that it has one.
     doubted: Mutex<Option<NodeId>>,
+    /// What the founders have last answered, while none of them has a cluster.
+    founders: Mutex<Vec<(String, Reachability)>>,
     began: Instant,
     /// Result of the last check for a leader. It spares each request a check of its own.
     was_leaderless: AtomicBool,
@@ -111,6 +115,7 @@ impl Diagnosis {
             reach,
             heard: Mutex::default(),
             doubted: Mutex::default(),
+            founders: Mutex::default(),
             began: Instant::now(),
             was_leaderless: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
@@ -266,9 +271,9 @@ impl Diagnosis {
     ///
     /// A silent node gives no reason for a missing leader, because the reason would be wrong.
     /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But a
-    /// silent node does not vote.
+    /// silent node does not vote. Nor does a removed one, which no leader calls any more.
     fn speaks(&self) -> bool {
-        self.abstention().is_empty()
+        self.abstention().is_empty() && !self.membership.is_removed()
     }
 
     /// Answers `Question::Abstention`.
@@ -320,6 +325,26 @@ impl Diagnosis {
         waits.then(|| "a change of the voters is under way".to_owned())
     }
 
+    pub(crate) fn note_founders(&self, voices: Vec<(String, Reachability)>) {
+        *self.founders.lock() = voices;
+    }
+
+    /// Returns the state of the other members, if this node lacks nothing but a leader.
+    pub(crate) fn outage(&self) -> Option<Outage> {
+        let view = self.shared.core.view();
+        let is_sound = !self.is_stopping.load(Ordering::Relaxed)
+            && self.speaks()
+            && self.stalls.own_stall().or_else(|| self.what_is_damaged()).is_none();
+        if !is_sound || !self.is_leaderless(&view) {
+            return None;
+        }
+        let voices = self.contacts.voices(&view);
+        if voices.is_empty() {
+            return Some(Outage::of_founders(self.founders.lock().clone()));
+        }
+        Some(Outage { needed: quorum::votes_needed(voices.len()), voices })
+    }
+
     pub(crate) fn why_no_restarts(&self) -> Option<String> {
         self.stalls.why_no_restarts()
     }
@@ -358,6 +383,7 @@ impl Diagnosis {
             .why_out_of_service()
             .or_else(|| self.why_no_vote())
             .or_else(|| self.why_no_clients())
+            .or_else(|| self.membership.why_open_in_vain())
             .or_else(|| self.what_is_damaged())
             .or_else(|| self.what_is_full())
             // A full disk also makes checkpoints fail, and is the more useful reason.

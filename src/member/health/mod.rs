@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `diagnosis` | why the member does not serve |
 //! | `contacts` | what the other members answer to pings |
+//! | `outage` | whether a rollout may go on without a leader |
 //! | `commits` | why a leader commits nothing |
 //! | `lag` | how far the copy is behind |
 //! | `reach` | acts if the others cannot dial this member |
@@ -13,9 +14,10 @@
 
 pub(super) mod builds;
 mod commits;
-mod contacts;
+pub(super) mod contacts;
 pub(crate) mod diagnosis;
 mod lag;
+pub(super) mod outage;
 pub(super) mod reach;
 pub(super) mod repair;
 pub(super) mod stalls;

@@ -48,7 +48,9 @@ struct Proposer {
 pub(crate) fn spawn_proposer(leader: &Arc<Leader>) -> [JoinHandle<()>; 2] {
     let (sender, receiver) = mpsc::channel(limits::PROPOSALS_OPEN_MAX);
     let outcomes = tokio::spawn(watch_proposals(leader.clone(), receiver));
-    let parts = Arc::new(Semaphore::new(limits::PARTS_IN_FLIGHT_MAX));
+    // With one part at a time, the disks and the network would wait for each other.
+    let parts = leader.shared.memory.scaled(limits::PARTS_IN_FLIGHT_MAX).max(2);
+    let parts = Arc::new(Semaphore::new(parts));
     let mut proposer = Proposer { leader: leader.clone(), sender, parts, turn: 0, discarded: None };
     let appending = tokio::spawn(async move {
         loop {

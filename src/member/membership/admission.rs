@@ -8,6 +8,7 @@
 //!
 //! *Invariant*: only the node's schema gate shuts a member.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::Membership;
@@ -66,6 +67,37 @@ impl Membership {
             }
             Admission::Shut(why) | Admission::Waiting(why) => Some(why.clone()),
         }
+    }
+
+    /// A closed leader hands over only to a voter. So a member without a vote asks whether the
+    /// leader takes the clients that its own gate would let in.
+    pub(super) async fn look_at_leaders_gate(&self) {
+        let shared = &self.shared;
+        let may_be_alone = shared.config.schema.has_gate()
+            && self.admits_clients()
+            && !shared.voters().contains(&shared.id);
+        let leader = self.leader.leadership().leader.filter(|_| may_be_alone);
+        let said = match leader {
+            Some((id, _)) => shared.describe(id).await.1,
+            None => None,
+        };
+        let is_closed = said.is_some_and(|said| said.leads && !said.lets_in);
+        let looks = &self.looks_at_closed_leader;
+        let count = if is_closed { looks.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
+        looks.store(count, Ordering::Relaxed);
+    }
+
+    /// Returns why no client is served, although this member's gate is open.
+    pub(crate) fn why_open_in_vain(&self) -> Option<String> {
+        // A leader that hands over to an open voter is gone by the second look.
+        let is_closed = self.looks_at_closed_leader.load(Ordering::Relaxed) > 1;
+        let id = self.shared.id;
+        (is_closed && !self.shared.voters().contains(&id)).then(|| {
+            format!(
+                "the leader's schema gate is closed, and this member has no vote with which it \
+                 could lead: finish the upgrade, or run `quire cluster assign {id} voter`"
+            )
+        })
     }
 
     /// If this node admits no clients, hands leadership to a voter that does admit them. Returns

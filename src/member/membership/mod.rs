@@ -23,12 +23,17 @@ use role_manager::Candidates;
 
 pub(crate) use join::{JoinAnswer, Past};
 
+const REMOVED: &str = "this node was removed from the cluster: to join again, start it with an empty \
+                       data directory, or in Kubernetes delete its volume claim and its pod";
+
 pub(crate) struct Membership {
     shared: Arc<Shared>,
     leader: Arc<Leader>,
     reads: Arc<Reads>,
     candidates: Candidates,
     admission: RwLock<admission::Admission>,
+    /// How many looks in a row have found the leader's gate closed.
+    looks_at_closed_leader: AtomicU64,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
@@ -52,6 +57,7 @@ impl Membership {
             reads,
             candidates: Candidates::default(),
             admission: RwLock::default(),
+            looks_at_closed_leader: AtomicU64::new(0),
             removed: AtomicBool::new(false),
             leaving: tokio::sync::RwLock::default(),
             untold: Mutex::default(),
@@ -97,7 +103,7 @@ impl Membership {
     /// Returns an error if this node was removed.
     pub(crate) fn check_belongs(&self) -> Result<(), Failure> {
         match self.is_removed() {
-            true => Err(Failure::Stopped("this node was removed from the cluster".to_owned())),
+            true => Err(Failure::Stopped(REMOVED.to_owned())),
             false => Ok(()),
         }
     }

@@ -92,7 +92,7 @@ impl RoleManager {
             *self = RoleManager::default();
             shared.concerns.report(Concern::Members, None);
             candidates.joined.lock().clear();
-            return;
+            return membership.look_at_leaders_gate().await;
         };
         let now = shared.now();
         if self.leads.is_none_or(|(of, _)| of != term) {
@@ -209,7 +209,8 @@ impl RoleManager {
             }
             (Ok(()), Next::Swap(old, new)) => {
                 self.last_logged = None;
-                let what = "a member replaced a voter that does not answer";
+                let what =
+                    "a member replaced a voter that does not answer, or whose gate is closed";
                 tracing::info!(node = new, instead_of = old, "{what}");
             }
             (Err(failure), _) => {
@@ -296,7 +297,8 @@ impl Membership {
         // later and may be out of date.
         let members = self.shared.core.view().members;
         let descriptions = self.descriptions(&members, &silences).await;
-        let remembered = self.candidates.note_described(&members, &descriptions);
+        let placements = descriptions.iter().map(|(id, said)| (*id, Placement::of(said))).collect();
+        let remembered = self.candidates.note_described(&members, &placements);
         let offline_after = self.shared.config.roles.offline_after;
         let known = |member: &MemberInfo| {
             let silence = match member.id == self.shared.id {
@@ -319,6 +321,7 @@ impl Membership {
                 // Requires a description from this survey: a member that sent none may have just
                 // stopped.
                 ready: answers && described && lag.is_some_and(|lag| *lag <= READY_LAG_MAX),
+                admits_clients: descriptions.get(&member.id).is_some_and(|said| said.lets_in),
                 failure_domain: placement.map(|placement| placement.failure_domain),
                 weight: placement.map_or(0, |placement| placement.weight),
             }
@@ -330,7 +333,7 @@ impl Membership {
         &self,
         members: &[MemberInfo],
         silences: &BTreeMap<NodeId, Option<Duration>>,
-    ) -> BTreeMap<NodeId, Placement> {
+    ) -> BTreeMap<NodeId, Description> {
         let answers = |id: &NodeId| {
             let silence = silences.get(id).copied().flatten();
             silence.is_some_and(|silence| silence <= READY_SILENCE_MAX)
@@ -340,12 +343,12 @@ impl Membership {
             let (id, address, said) = (member.id, &member.address, promises.clone());
             let asked =
                 self.shared.network.call(id, address, Question::Describe, said, CHECK_EVERY);
-            Some((id, Placement::of(&Description::decode(&asked.await.ok()?).ok()?)))
+            Some((id, Description::decode(&asked.await.ok()?).ok()?))
         };
         let asked = members.iter().filter(|member| answers(&member.id)).map(one);
         let mut all: BTreeMap<_, _> =
             futures::future::join_all(asked).await.into_iter().flatten().collect();
-        all.insert(self.shared.id, Placement::of(&self.description()));
+        all.insert(self.shared.id, self.description());
         all
     }
 

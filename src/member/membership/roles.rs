@@ -11,6 +11,8 @@
 //! one change. Voters are spread over *failure domains* (racks or zones). After that, members with
 //! a lower configured *weight* are preferred.
 //!
+//! If no voter admits clients, a member with an open schema gate replaces one, so that it can lead.
+//!
 //! [`super::role_manager`] finds out which members are online, and makes the change.
 //!
 //! *Invariant*: the leader is never demoted, and the result depends only on the arguments.
@@ -28,6 +30,8 @@ pub(crate) struct MemberState {
     pub online: bool,
     /// True if the member answers and has nearly the whole log, so it can be promoted at once.
     pub ready: bool,
+    /// True if the member has just said that it admits clients.
+    pub admits_clients: bool,
     /// Number of the member's failure domain, or `None` until the member has reported it.
     pub failure_domain: Option<u64>,
     /// Weight for the choice of voters. Lower weights are preferred.
@@ -48,6 +52,9 @@ pub(crate) fn next_change(
     targets: &Roles,
 ) -> Option<Next> {
     let voters = InRole::of(members, Role::Voter);
+    if let Some(swap) = swap_for_open_gate(leader, members, &voters) {
+        return Some(swap);
+    }
     let wanted = voters_wanted(members, targets);
     let best = best_candidate(members, &[Role::Standby, Role::Spare], &voters);
     match (voters.offline.first(), best) {
@@ -79,6 +86,16 @@ pub(crate) fn next_change(
     let surplus = standbys.online.len() > targets.standbys as usize;
     let demoted = away.or_else(|| standbys.worst_but(leader).filter(|_| surplus));
     demoted.map(|member| Next::Assign(member.id, Role::Spare))
+}
+
+fn swap_for_open_gate(leader: NodeId, members: &[MemberState], voters: &InRole) -> Option<Next> {
+    if voters.online.iter().any(|voter| voter.admits_clients) {
+        return None;
+    }
+    let open = Vec::from_iter(members.iter().filter(|member| member.admits_clients).copied());
+    let new = best_candidate(&open, &[Role::Standby, Role::Spare], voters)?;
+    let old = voters.offline.first().copied().or_else(|| voters.worst_but(leader))?;
+    Some(Next::Swap(old.id, new.id))
 }
 
 impl Next {
@@ -216,6 +233,7 @@ mod tests {
             },
             online: matches!(letter, 'V' | 'S' | '-' | 'n'),
             ready: matches!(letter, 'V' | 'S' | '-'),
+            admits_clients: letter.is_uppercase() || letter == '-',
             failure_domain: Some(0),
             weight: 0,
         };
@@ -224,6 +242,22 @@ mod tests {
 
     fn next(text: &str) -> Option<Next> {
         next_change(1, &members(text), TARGETS)
+    }
+
+    #[test]
+    fn an_open_gate_gets_a_vote_if_no_voter_has_one() {
+        for (text, open, expected) in [
+            ("VVVS", &[4][..], Some(Next::Swap(3, 4))),
+            ("VvVS", &[4], Some(Next::Swap(2, 4))),
+            ("VVVSS", &[5], Some(Next::Swap(3, 5))),
+            ("VVVS", &[2, 4], None),
+            ("VVVS", &[], None),
+            ("VS", &[2], None),
+        ] {
+            let mut members = members(text);
+            members.iter_mut().for_each(|it| it.admits_clients = open.contains(&it.id));
+            assert_eq!(next_change(1, &members, TARGETS), expected, "{text} {open:?}");
+        }
     }
 
     #[test]

@@ -261,7 +261,7 @@ pub(super) fn if_within_budget<T>(result: Result<T, SqlError>) -> Option<Result<
 }
 
 /// Returns the bytes of the texts and blobs among `params`.
-fn bytes_of(params: &[Value]) -> usize {
+pub(super) fn bytes_of(params: &[Value]) -> usize {
     let sizes = params.iter().map(|value| match value {
         Value::Text(text) | Value::Iso8601(text) => text.as_bytes().len(),
         Value::Blob(blob) => blob.len(),

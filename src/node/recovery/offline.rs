@@ -212,7 +212,9 @@ fn wrong(path: &Path, what: impl std::fmt::Display) -> NodeError {
 
 /// Opens the data directory of a node that does not run.
 pub fn open_at_rest(path: &Path) -> Result<Arc<dyn Disk>, NodeError> {
-    if !path.join("node.toml").is_file() {
+    let identity = path.join("node.toml");
+    let is_there = identity.try_exists().map_err(quire_base::owners::explain(&identity));
+    if !is_there.map_err(|error| wrong(path, error))? {
         return Err(wrong(path, "this is not a data directory: it has no node.toml"));
     }
     let disk = RealDisk::open(path).map_err(|error| match error.kind() {

@@ -27,7 +27,7 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use futures::future::join_all;
 
-use crate::member::Member;
+use crate::member::{Member, trouble_of_call};
 use crate::raft::calls::CallError;
 use crate::raft::connection::{ConnectError, Identity};
 use crate::raft::messages::Question;
@@ -36,6 +36,7 @@ use crate::raft::peers::PeerHooks as _;
 use quire_base::NodeId;
 use quire_base::address::has_host_name;
 use quire_base::codec::{Malformed, Reader};
+use quire_base::quorum::Reachability;
 
 use super::identity::ENTRIES_NEEDED_UNKNOWN;
 use crate::node::NodeError;
@@ -136,14 +137,18 @@ impl Founding {
                 let call = network.call_address(0, &address, Question::Found, body, ANSWER_MAX);
                 let answer = call.await;
                 let obstacle = answer.as_ref().err().and_then(obstacle);
-                let reply = answer.ok().and_then(|answer| NodeStatus::decode(&answer).ok());
-                ((address, reply), obstacle)
+                let reply = answer.as_ref().ok().and_then(|answer| NodeStatus::decode(answer).ok());
+                let voice = trouble_of_call(answer.err())
+                    .map_or(Reachability::Answers, Reachability::Silent);
+                ((address.clone(), reply), (obstacle, (address, voice)))
             }
         };
-        let (answers, obstacles): (Vec<_>, Vec<_>) =
+        let (answers, (obstacles, voices)): (Vec<_>, (Vec<_>, Vec<_>)) =
             join_all(others.map(ask)).await.into_iter().unzip();
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
-        if reply().any(|reply| reply.standing == FoundingState::Belongs) {
+        let has_cluster = reply().any(|reply| reply.standing == FoundingState::Belongs);
+        self.member.note_founders(if has_cluster { Vec::new() } else { voices });
+        if has_cluster {
             return Ok(());
         }
         if let Some(other) = reply().find(|reply| reply.list != *list) {

@@ -31,7 +31,7 @@ use quire_store::pages::Catalog;
 use super::identity::StoredIdentity;
 use crate::node::calls::{self, Joined};
 use crate::node::recovery::silence;
-use crate::node::{NodeError, REJOIN_ADVICE};
+use crate::node::{NodeError, REJOIN_ADVICE, memory_limit};
 use quire_client::Dial;
 use quire_config::Config;
 
@@ -58,7 +58,9 @@ pub(crate) async fn open_log(
     silence::accept_loss(&**disk, stored, config)?;
     for _ in 0..DAMAGES_MAX {
         let segment_bytes = config.limits.log_segment_bytes;
-        let options = LogOptions { segment_bytes, covered, ..LogOptions::default() };
+        let memory = memory_limit::of_clients(&config.limits);
+        let cache_bytes_max = limits::scaled(limits::LOG_CACHE_BYTES_MAX, memory);
+        let options = LogOptions { segment_bytes, cache_bytes_max, covered };
         let opened = Log::open(disk.clone(), env.executor, options);
         let (segment, offset, first_index, last_index) = match opened {
             Ok(log) => return Ok(log),

@@ -152,8 +152,14 @@ impl Registration {
                 false => self.list_self().await,
             };
         }
-        if !self.search().await? && self.member.leadership().leader.is_none() {
-            self.founding.attempt().await?;
+        match self.search().await {
+            Ok(false) if self.member.leadership().leader.is_none() => {
+                self.founding.attempt().await?
+            }
+            found => {
+                self.member.note_founders(Vec::new());
+                found?;
+            }
         }
         let mut what = "no leader has added this node to the cluster yet".to_owned();
         let mut ask = self.addresses();

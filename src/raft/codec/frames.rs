@@ -78,6 +78,9 @@ pub enum Channel {
     /// A client's protocol, for a member's schema gate and for forwarded HTTP requests. A node
     /// trusts this channel, and serves it even while its gate still keeps clients out.
     Client = 4,
+    /// A client's protocol, for the application that embeds a member. That is an ordinary client,
+    /// which is trusted until it shows a token.
+    Application = 5,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -319,6 +322,7 @@ impl Hello {
             2 => Some(Channel::Requests),
             3 => Some(Channel::Snapshot),
             4 => Some(Channel::Client),
+            5 => Some(Channel::Application),
             _ => None,
         }
     }

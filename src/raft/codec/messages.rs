@@ -207,6 +207,8 @@ pub enum Question {
     Dial = 63,
     /// Asks the leader if the sender is about to get a vote. The answer is a byte: 1 if it is.
     Promotion = 64,
+    /// Reports that an update of the schema has failed at the sender. The body is the error.
+    UpdateFailed = 65,
 }
 
 impl Question {
@@ -214,9 +216,32 @@ impl Question {
     pub fn numbered(number: u8) -> Option<Question> {
         use Question::*;
         let all = [
-            Join, ReadIndex, Describe, Change, Term, Entries, Upgraded, View, Hashes, Pages, Page,
-            Ping, Found, Ended, Backup, Progress, Abstention, Stop, Build, Waiver, Checkpoint,
-            Archive, Disk, Dial, Promotion,
+            Join,
+            ReadIndex,
+            Describe,
+            Change,
+            Term,
+            Entries,
+            Upgraded,
+            View,
+            Hashes,
+            Pages,
+            Page,
+            Ping,
+            Found,
+            Ended,
+            Backup,
+            Progress,
+            Abstention,
+            Stop,
+            Build,
+            Waiver,
+            Checkpoint,
+            Archive,
+            Disk,
+            Dial,
+            Promotion,
+            UpdateFailed,
         ];
         all.into_iter().find(|question| *question as u8 == number)
     }

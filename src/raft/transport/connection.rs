@@ -570,6 +570,9 @@ impl Dial for MemberDial {
     }
 }
 
+/// Start of a refusal. 0.17 has the same words.
+pub(crate) const UNKNOWN_CHANNEL: &str = "unknown channel";
+
 const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
 /// Returns a temporary refusal. This node sends the refusal in three cases:
@@ -612,7 +615,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         return Err(not_listed_yet());
     }
     let Some(channel) = hello.channel() else {
-        return Err(format!("unknown channel {}", hello.channel).into());
+        return Err(format!("{UNKNOWN_CHANNEL} {}", hello.channel).into());
     };
     // A member may connect to itself on the client channel: its schema gate sends SQL to the
     // leader, and the member may be the leader.
@@ -626,7 +629,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     let known = match channel {
         Channel::Requests => true,
         Channel::Append | Channel::Snapshot => hello.cluster != 0 && hello.to != 0,
-        Channel::Client => {
+        Channel::Client | Channel::Application => {
             let own = hello.from == identity.node();
             let is_member = own || identity.standing_of(hello.from) != Standing::Unknown;
             hello.cluster != 0 && local != 0 && is_member

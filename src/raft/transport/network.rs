@@ -230,7 +230,7 @@ impl Network {
         &self.shared.dialer
     }
 
-    pub(crate) fn identity(&self) -> &Identity {
+    pub(crate) fn identity(&self) -> &Arc<Identity> {
         &self.shared.identity
     }
 

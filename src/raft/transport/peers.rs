@@ -192,6 +192,11 @@ pub trait PeerHooks: Send + Sync + 'static {
     /// Free space of this node's disk. Each acknowledgement reports this number to the leader. Must
     /// be cheap.
     fn room_bytes(&self) -> u64;
+
+    /// Size of the appends that may wait in memory for the log. Must be cheap.
+    fn append_bytes_max(&self) -> usize {
+        limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
+    }
 }
 
 pub struct PeerHandler {
@@ -230,7 +235,7 @@ pub(crate) async fn serve(
         }
         Channel::Requests => serve_requests(connection, &handler, &hello).await?,
         Channel::Snapshot => serve_snapshots(connection, &handler, from).await?,
-        Channel::Client => return Ok(Some(connection.into_stream()?)),
+        Channel::Client | Channel::Application => return Ok(Some(connection.into_stream()?)),
     }
     Ok(None)
 }
@@ -375,10 +380,10 @@ impl Appends {
     /// True if another request may be read. The running appends must fit into `free_bytes`, the
     /// free disk space. So on a full disk only one append runs at a time. Without this rule, the
     /// node would accept many entries before its log notices that they do not fit.
-    fn has_room(&self, free_bytes: u64) -> bool {
+    fn has_room(&self, free_bytes: u64, bytes_max: usize) -> bool {
         self.slots.len() < limits::PEER_APPENDS_IN_FLIGHT_MAX
             && self.bytes as u64 <= free_bytes
-            && self.bytes < limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX
+            && self.bytes < bytes_max
     }
 
     /// Hands a request to consensus immediately.
@@ -419,9 +424,9 @@ async fn serve_appends(
     handler: &PeerHandler,
     from: NodeId,
 ) -> io::Result<()> {
-    let mut appends = Appends::default();
+    let (mut appends, bytes_max) = (Appends::default(), handler.hooks.append_bytes_max());
     loop {
-        let room = appends.has_room(handler.hooks.room_bytes());
+        let room = appends.has_room(handler.hooks.room_bytes(), bytes_max);
         // Writing to the socket has the lowest priority. So finished answers collect in the writer,
         // and one system call sends several of them.
         tokio::select! {

@@ -3,10 +3,14 @@
 //!
 //! *Invariant*: this module only reads, and takes no write lock.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
+
 use crate::member::Member;
+use quire_base::NodeId;
 use quire_client::wire::{SchemaNode, SchemaStatus};
 use quire_client::{Begin, Client, Text};
 use quire_schema::{Cluster, Error, Gate, NodeStatus, nodes, with_present_names};
@@ -25,6 +29,8 @@ pub struct SchemaReporter {
     /// Lower bound for the offline threshold, which is stored in the database. A node counts as
     /// offline when its last heartbeat is older than the threshold.
     pub offline_min: Duration,
+    /// The members on which this node knows an update to have failed, with its error.
+    pub failures: watch::Receiver<BTreeMap<NodeId, String>>,
 }
 
 impl SchemaReporter {
@@ -74,7 +80,11 @@ impl SchemaReporter {
         let statuses = nodes::statuses(&mut *tx, now, offline_after).await?;
         let lines = statuses.into_iter().map(|(node, status)| {
             let own = migrating.filter(|_| node.id == self.member.id());
-            nodes::report(node, &own.map_or(status, NodeStatus::Migrating))
+            let mut line = nodes::report(node, &own.map_or(status, NodeStatus::Migrating));
+            if let Some(error) = self.failures.borrow().get(&line.id) {
+                (line.status, line.message) = (nodes::FAILED.into(), error.as_str().into());
+            }
+            line
         });
         Ok(lines.collect())
     }

@@ -326,7 +326,9 @@ async fn identify(connection: &HttpConnection, head: &Parts) -> Result<Caller, P
     let mut caller = connection.caller.clone();
     let header = head.headers.get(AUTHORIZATION).and_then(|it| str::from_utf8(it.as_bytes()).ok());
     let shown = header.and_then(|header| header.split_once(' '));
-    let Some((scheme, shown)) = shown.filter(|_| !caller.is_trusted()) else { return Ok(caller) };
+    let Some((scheme, shown)) = shown.filter(|_| connection.origin.heeds_token_of(&caller)) else {
+        return Ok(caller);
+    };
     if !scheme.eq_ignore_ascii_case("Basic") {
         caller.show_token(shown);
         return Ok(caller);

@@ -24,6 +24,14 @@ pub(crate) enum Origin {
     Member,
 }
 
+impl Origin {
+    /// True if a token that the caller shows decides what it may do. An application that embeds a
+    /// node is trusted only until then.
+    pub(crate) fn heeds_token_of(self, caller: &Caller) -> bool {
+        self == Origin::Client || !caller.is_trusted()
+    }
+}
+
 /// Adds 1 to a gauge while it lives.
 pub(crate) struct Counted(Gauge);
 

@@ -182,7 +182,11 @@ impl Dispatcher {
         };
         // Connections for log entries and snapshots are never closed to make room, because only
         // members open them. Other kinds may come from nodes that are not members.
+        let mut origin = Origin::Member;
         let admitted = |channel| {
+            if channel == Channel::Application {
+                origin = Origin::Client;
+            }
             permit.state().keep(matches!(channel, Channel::Append | Channel::Snapshot));
         };
         let serve = peers::serve(stream, self.context.peers.clone(), screen, admitted);
@@ -193,7 +197,7 @@ impl Dispatcher {
         let stream = *unbox::<WatchedStream>(served.ok()??).ok()?;
         drop(counted);
         caller.is_exposed = false;
-        let mut accepted = Accepted { stream, permit, caller, origin: Origin::Member };
+        let mut accepted = Accepted { stream, permit, caller, origin };
         let word = self.first_word(&mut accepted).await?;
         self.serve_client(accepted, word).await
     }

@@ -138,7 +138,8 @@ impl Connection {
             return Ok(());
         }
         let verb = Verb::of(sql);
-        if self.link.view() != View::Head || !may_need_change(verb, sql) && verb != Verb::Vacuum {
+        if self.link.view() == View::Applied || !may_need_change(verb, sql) && verb != Verb::Vacuum
+        {
             return Ok(());
         }
         if !recorder.is_checked.get() {

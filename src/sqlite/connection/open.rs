@@ -115,7 +115,7 @@ impl Connection {
 
         raw.commit_hook(Some(self.commit_veto.hook()))?;
 
-        if options.view == View::Head {
+        if options.view != View::Applied {
             inputs::register(raw)?;
         }
         if !options.shared {

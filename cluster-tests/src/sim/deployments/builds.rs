@@ -1,7 +1,7 @@
 //! The builds of a made-up application, and the test's own rules for which schemas they can use.
 //!
 //! Each update notes its run in the table `runs`. So the test learns a database's schema without
-//! reading the gate's tables.
+//! reading the gate's tables. Any update fails while the table `flaws` has its id.
 
 use std::path::Path;
 use std::{fmt, fs, io};
@@ -9,6 +9,7 @@ use std::{fmt, fs, io};
 /// No constraint hides a row that is stored twice.
 const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS runs(id INTEGER NOT NULL);
+    CREATE TABLE IF NOT EXISTS flaws(id INTEGER NOT NULL);
     CREATE TABLE IF NOT EXISTS written(n INTEGER NOT NULL);";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,6 +17,7 @@ pub struct Update {
     /// No other update has this id, not even the correction of this one.
     pub id: usize,
     pub is_compatible: bool,
+    /// True if it fails on any data.
     pub fails: bool,
 }
 
@@ -27,7 +29,8 @@ impl Update {
             true => format!("CREATE TABLE IF NOT EXISTS added_{id}(x);"),
             false => format!("DROP TABLE IF EXISTS shape; CREATE TABLE shape(column_{id});"),
         };
-        let failure = if fails { "INSERT INTO runs VALUES (NULL);" } else { "" };
+        let rows = if fails { String::new() } else { format!("FROM flaws WHERE id = {id}") };
+        let failure = format!("INSERT INTO runs SELECT NULL {rows};");
         format!("{TABLES}\nINSERT INTO runs VALUES ({id});\n{change}\n{failure}\n")
     }
 }

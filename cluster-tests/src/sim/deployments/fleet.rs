@@ -41,6 +41,8 @@ pub struct Fleet {
     has_writer_ended: bool,
     /// If set, the next migration is interrupted by a kill.
     hunts_migration: bool,
+    /// While this is set, no restart comes with a kill.
+    is_calm: bool,
     met: BTreeMap<String, u64>,
     pub oracle: Oracle,
     pub trace: Rc<Trace>,
@@ -65,6 +67,7 @@ impl Fleet {
             writer,
             has_writer_ended: false,
             hunts_migration: false,
+            is_calm: false,
             met: BTreeMap::new(),
             oracle: Oracle::default(),
             trace,
@@ -158,14 +161,39 @@ impl Fleet {
         Ok(())
     }
 
-    /// Restarts a node with a build whose gate must fail. The node must stay a working member.
+    /// Rolls out a build whose update fails, until the probe says so. That must be at the first node,
+    /// and the writer must notice nothing. No node is killed meanwhile, or it could.
+    pub fn roll_until_failure(&mut self, order: &[usize], build: &Build) -> Result<()> {
+        self.wait_all_serve()?;
+        let errors = self.writer.errors();
+        self.is_calm = true;
+        for &node in order {
+            self.restart(node, build)?;
+            self.wait("the probe's verdict", |it| it.passes_probe(node) || it.has_failed(node))?;
+            if self.has_failed(node) {
+                break;
+            }
+        }
+        self.is_calm = false;
+
+        let before = self.writer.acknowledged();
+        self.wait("further writes", |fleet| {
+            fleet.writer.acknowledged() > before + 3 || fleet.writer.errors() > errors
+        })?;
+        ensure!(self.writer.errors() == errors, "a client has seen an error of a failed update");
+        ensure!(self.has_failed(order[0]), "the rollout has gone past its first node");
+        self.check_keeps_vote(order[0])
+    }
+
+    /// Restarts a node with a build whose gate must fail.
     pub fn roll_and_fail(&mut self, node: usize, build: &Build) -> Result<()> {
         self.restart(node, build)?;
-        self.wait("the gate to fail, and the probe to say so", |fleet| {
-            let place = fleet.place(node);
-            place.has_gate_failed() && matches!(place.probe(), Some(Err(_)))
-        })?;
+        self.wait("the gate to fail, and the probe to say so", |fleet| fleet.has_failed(node))?;
+        self.check_keeps_vote(node)
+    }
 
+    /// A node with a failed gate must stay a working member.
+    fn check_keeps_vote(&mut self, node: usize) -> Result<()> {
         // Without one of the others, the quorum depends on this node.
         let other = (node + 1 + self.below(2)) % self.machines.len();
         self.kill(other, Kill::BesideFailedGate);
@@ -182,7 +210,7 @@ impl Fleet {
 
     pub fn restart(&mut self, node: usize, build: &Build) -> Result<()> {
         self.wait("the node to run", |fleet| fleet.place(node).member().is_some())?;
-        if self.below(6) == 0 {
+        if !self.is_calm && self.below(6) == 0 {
             self.kill(node, Kill::InsteadOfStop);
         } else {
             self.hunts_migration = false;
@@ -193,6 +221,9 @@ impl Fleet {
 
         self.install(node, build)?;
         self.start(node);
+        if self.is_calm {
+            return Ok(());
+        }
         self.hunts_migration = self.below(3) == 0;
         match self.below(24) {
             0 => self.kill_soon(&self.order(), Kill::AllNodes),
@@ -255,7 +286,12 @@ impl Fleet {
         })
     }
 
-    fn passes_probe(&self, node: usize) -> bool {
+    fn has_failed(&self, node: usize) -> bool {
+        let place = self.place(node);
+        place.has_gate_failed() && matches!(place.probe(), Some(Err(_)))
+    }
+
+    pub fn passes_probe(&self, node: usize) -> bool {
         self.place(node).probe() == Some(Ok(()))
     }
 
@@ -274,6 +310,12 @@ impl Fleet {
 
     pub fn wait_all_serve(&mut self) -> Result<()> {
         self.wait_serve(&self.order())
+    }
+
+    /// Has the writer run a statement that it may repeat.
+    pub fn write(&mut self, sql: String) -> Result<()> {
+        self.writer.errand.replace(Some(sql));
+        self.wait("the writer's errand", |fleet| fleet.writer.errand.borrow().is_none())
     }
 
     /// Lets a random time pass.

@@ -1,7 +1,7 @@
 //! Plays random deployments on three simulated nodes with a schema gate, under writes and kills.
 //!
 //! A seed plays each [`Story`] once, in a random order and on one database. So each story meets
-//! what the earlier ones have left. The team only restarts nodes: it runs no SQL and no command.
+//! what the earlier ones have left. The team only restarts nodes, and repairs its own data.
 //! `oracle` lists what must hold meanwhile. At the end, each acknowledged row must be stored once.
 //!
 //! The network loses nothing here, so every stall is the fault of a node.

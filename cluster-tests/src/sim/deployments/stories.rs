@@ -2,7 +2,7 @@
 //!
 //! *Invariant*: a story begins and ends with one build on all nodes, and all of them serve.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 
 use super::builds::{Build, Update};
 use super::fleet::Fleet;
@@ -15,6 +15,8 @@ pub enum Story {
     ExtensionsAndBack,
     FailedAndBack,
     FailedAndCorrected,
+    BadDataAndRepaired,
+    DataGoneBadLate,
     Overtaken,
     OvertakenAndBackToBetween,
     Inconsistent,
@@ -22,13 +24,15 @@ pub enum Story {
 }
 
 impl Story {
-    pub const ALL: [Story; 10] = [
+    pub const ALL: [Story; 12] = [
         Story::Forwards,
         Story::BackBeforeMigration,
         Story::CompatibleAndBack,
         Story::ExtensionsAndBack,
         Story::FailedAndBack,
         Story::FailedAndCorrected,
+        Story::BadDataAndRepaired,
+        Story::DataGoneBadLate,
         Story::Overtaken,
         Story::OvertakenAndBackToBetween,
         Story::Inconsistent,
@@ -89,6 +93,8 @@ impl Team<'_> {
                 let corrected = self.fail()?;
                 self.roll_all(corrected)?
             }
+            Story::BadDataAndRepaired => self.bad_data_and_repaired()?,
+            Story::DataGoneBadLate => self.data_gone_bad_late()?,
             Story::Overtaken => {
                 let [_, newest] = self.overtake()?;
                 self.roll_all(newest)?
@@ -139,18 +145,49 @@ impl Team<'_> {
 
     /// Rolls a release out until its update fails. Returns the corrected release.
     fn fail(&mut self) -> Result<Build> {
-        let is_compatible = self.fleet.below(3) == 0;
-        let (wrong, right, waiting) =
-            if is_compatible { (FailingCompatible, Compatible, 0) } else { (Failing, Plain, 2) };
+        let (wrong, right) =
+            self.fleet.pick(&[(FailingCompatible, Compatible), (Failing, Plain), (Failing, Plain)]);
         let before = self.fleet.oracle.applied().to_vec();
         let sound = self.release(&[right][self.fleet.below(2)..]);
         let failing = self.release_after(&sound, &[wrong]);
 
-        let order = self.fleet.order();
-        self.roll_without_migration(&order, waiting, &failing)?;
-        self.fleet.roll_and_fail(order[waiting], &failing)?;
+        self.fleet.roll_until_failure(&self.fleet.order(), &failing)?;
         ensure!(self.fleet.oracle.applied() == before, "a failed migration has left an update");
         Ok(self.release_after(&sound, &[right]))
+    }
+
+    /// The first node finds a flaw in the data. After its repair, that node needs no restart.
+    fn bad_data_and_repaired(&mut self) -> Result<Build> {
+        let new = self.release(self.fleet.pick(&BREAKING));
+        self.spoil_data_for(&new)?;
+        let order = self.fleet.order();
+        self.fleet.roll_until_failure(&order, &new)?;
+
+        self.fleet.write("DELETE FROM flaws".to_owned())?;
+        self.fleet.wait("the next rehearsal", |fleet| fleet.passes_probe(order[0]))?;
+        self.fleet.roll(&order[1..], &new)?;
+        Ok(new)
+    }
+
+    /// The data gets a flaw after the last rehearsal, so the last node fails. The team goes back, or
+    /// ships another update in that place.
+    fn data_gone_bad_late(&mut self) -> Result<Build> {
+        let before = self.fleet.oracle.applied().to_vec();
+        let new = self.release(self.fleet.pick(&BREAKING));
+        let order = self.fleet.order();
+        self.roll_without_migration(&order, 2, &new)?;
+        self.spoil_data_for(&new)?;
+        self.fleet.roll_and_fail(order[2], &new)?;
+        ensure!(self.fleet.oracle.applied() == before, "a failed migration has left an update");
+
+        let corrected = self.release(&[Plain]);
+        self.roll_all(self.fleet.pick(&[corrected, self.old.clone()]))
+    }
+
+    /// Makes the last update of `build` fail.
+    fn spoil_data_for(&mut self, build: &Build) -> Result<()> {
+        let id = build.updates.last().context("the build has no update")?.id;
+        self.fleet.write(format!("INSERT INTO flaws VALUES ({id})"))
     }
 
     /// Gives each node another build. Returns the two new ones, the older first.

@@ -21,6 +21,10 @@ const CALL_MAX: Duration = Duration::from_secs(3);
 pub struct Writer {
     acknowledged: RefCell<BTreeSet<u64>>,
     refused: RefCell<BTreeSet<u64>>,
+    /// The number of writes that have failed.
+    errors: Cell<usize>,
+    /// A statement that the writer repeats until it is acknowledged.
+    pub errand: RefCell<Option<String>>,
     is_stopping: Cell<bool>,
 }
 
@@ -43,10 +47,18 @@ impl Writer {
                 true => database.execute(sql, ()).await,
                 false => database.transaction(insert).await,
             };
+            self.errors.set(self.errors.get() + usize::from(written.is_err()));
             match written {
                 Ok(_) => self.acknowledged.borrow_mut().extend([row]),
                 Err(error) if error.is_outcome_unknown() => {}
                 Err(_) => self.refused.borrow_mut().extend([row]),
+            }
+
+            let errand = self.errand.borrow().clone();
+            if let Some(sql) = errand
+                && database.execute(&sql, ()).await.is_ok()
+            {
+                self.errand.take();
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -59,6 +71,10 @@ impl Writer {
 
     pub fn acknowledged(&self) -> usize {
         self.acknowledged.borrow().len()
+    }
+
+    pub fn errors(&self) -> usize {
+        self.errors.get()
     }
 
     /// Checks the rows of a replica that has caught up.

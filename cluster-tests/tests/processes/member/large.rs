@@ -261,3 +261,37 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
     ensure!(pids == [1, 2, 3].map(|id| cluster.pid(id)), "a node was started again");
     agree(&cluster, "shop")
 }
+
+/// Eight clients each insert 20 MB with one statement. `limits.memory` has the value that a node
+/// chooses in a container with 256 MiB. No node may need more than that container has.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "long"]
+async fn large_writes_fit_into_a_small_container() -> Result<()> {
+    let cluster = Cluster::start_with(Options::new(3).set("limits.memory", "64 MiB")).await?;
+    let write = async |name: String| {
+        let mut raw = cluster.raw(&name).await?;
+        raw.run("CREATE TABLE t(id INTEGER PRIMARY KEY, x BLOB)").await?;
+        for round in 0..3 {
+            raw.run(&rows(1 + round * 20_000, 20_000, 1000)).await?;
+        }
+        ensure!(raw.integer("SELECT count(*) FROM t").await? == 60_000);
+        anyhow::Ok(())
+    };
+    let writes = futures::future::try_join_all((0..8).map(|n| write(format!("client{n}"))));
+    let mut writes = std::pin::pin!(writes);
+
+    let mut most = 0;
+    while tokio::time::timeout(Duration::from_millis(5), &mut writes)
+        .await
+        .ok()
+        .transpose()?
+        .is_none()
+    {
+        for id in cluster.running() {
+            most = most.max(cluster.memory_bytes(id, "RssAnon")?);
+        }
+    }
+    println!("peak RssAnon {} MiB", mib(most));
+    ensure!(most < 256 << 20, "{} MiB", mib(most));
+    agree(&cluster, "client7")
+}

@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use anyhow::Result;
 use cluster_tests::commands::{printed, quire, refused_at_last, refused_to_begin};
-use cluster_tests::{Cluster, Options};
+use cluster_tests::{Cluster, Options, wait_for};
 
 use crate::protocols::{Http, logged};
 
@@ -179,4 +179,30 @@ async fn a_signal_ends_a_command_that_is_process_one() -> Result<()> {
         assert_eq!(unshare.wait().await?.code(), Some(code));
     }
     Ok(())
+}
+
+/// A script runs a command right after the first start of a secured node. The command must wait for
+/// that node, and not try its port without TLS.
+#[tokio::test]
+async fn a_command_waits_for_the_first_start() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let secret = dir.path().join("secret");
+    fs::write(&secret, printed(&quire()?.args(["cert", "secret", "-"]).output()?)?)?;
+    let cluster = Cluster::launch(Options::new(1).set("secret_file", &secret.to_string_lossy()))?;
+    let control = cluster.dir(1).join("control.sock");
+    wait_for("the socket", async || Ok(control.exists().then_some(()))).await?;
+
+    let mut list = quire()?;
+    let listed =
+        printed(&list.args(["cluster", "list"]).env("QUIRE_DATA_DIR", cluster.dir(1)).output()?)?;
+    assert!(listed.contains(cluster.address(1)), "{listed}");
+    Ok(())
+}
+
+/// An engine mounts an empty directory in the place of a mistyped one.
+#[tokio::test]
+async fn an_empty_build_is_warned_of() -> Result<()> {
+    let empty = tempfile::tempdir()?;
+    let options = Options::new(1).set("schema.dir", &empty.path().to_string_lossy());
+    logged(&Cluster::start_with(options).await?, 1, "has no updates").await
 }

@@ -4,9 +4,12 @@
 //! `QUIRE_TEST_IMAGE` names the directory that the Dockerfile's build line has filled: see
 //! `.ci/installs`. Without it, the root has the tested program and its shared libraries.
 
+mod recipe;
+
 use std::os::unix::fs::chown;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::commands::{printed, refused_to_begin};
@@ -17,11 +20,12 @@ const DOCKERFILE: &str = include_str!("../../../../Dockerfile");
 const COMPOSE: &str = include_str!("../../../../compose.yaml");
 
 /// What an engine does for each process of a container. The arguments are the host name, the root,
-/// the user, and then the environment and the command.
+/// the user, and then the environment and the command. `MOUNTS` has words such as `SOURCE:TARGET`.
 const ENTER: &str = r#"set -e
 hostname "$1"; root=$2; user=$3; shift 3
 mount -t proc proc "$root/proc"
 for device in null random urandom; do mount --bind /dev/$device "$root/dev/$device"; done
+for it in $MOUNTS; do mkdir -p "$root${it#*:}"; mount --bind "${it%:*}" "$root${it#*:}"; done
 chroot=$(command -v chroot)
 while [ "${1#*=}" != "$1" ]; do variables="$variables $1"; shift; done
 exec env -i $variables "$chroot" --userspec="$user" "$root" "$@""#;
@@ -85,7 +89,9 @@ struct Namespace(String);
 
 impl Namespace {
     fn new(name: &str) -> Result<Namespace> {
-        let name = format!("quire-test-{}-{name}", std::process::id());
+        static COUNT: AtomicU32 = AtomicU32::new(0);
+        let number = COUNT.fetch_add(1, Ordering::Relaxed);
+        let name = format!("quire-test-{}-{number}-{name}", std::process::id());
         run(&format!("ip netns add {name}; ip -n {name} link set lo up"))?;
         Ok(Namespace(name))
     }
@@ -102,6 +108,7 @@ struct Container {
     root: PathBuf,
     network: Namespace,
     settings: Vec<String>,
+    mounts: Vec<String>,
     node: Option<Child>,
 }
 
@@ -121,7 +128,14 @@ impl Container {
              ip -n {own} address add {address}/24 dev eth0
              ip -n {own} link set eth0 up"
         ))?;
-        Ok(Container { host, root, network, settings: settings_of_compose(), node: None })
+        Ok(Container {
+            host,
+            root,
+            network,
+            settings: settings_of_compose(),
+            mounts: Vec::new(),
+            node: None,
+        })
     }
 
     fn command(&self, words: &[impl AsRef<str>]) -> Command {
@@ -130,6 +144,7 @@ impl Container {
         command.args(["sh", &self.host]).arg(&self.root).args(instructions("USER"));
         command.args(instructions("ENV")).args(&self.settings);
         command.args(words.iter().map(AsRef::as_ref)).stdin(Stdio::null());
+        command.env("MOUNTS", self.mounts.join(" "));
         command
     }
 

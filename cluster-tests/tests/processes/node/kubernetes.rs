@@ -24,7 +24,8 @@ const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../config/helm/quire")
 /// Has characters that YAML, Helm or Kubernetes could take for their own.
 const FIRST: &str = "-- \"größe\": {{ a }} $(POD_NAME) \\n\r\n---\n\tCREATE TABLE sale(door);\n";
 const SECOND: &str = "ALTER TABLE sale ADD COLUMN price;";
-const FAILING: &str = "ALTER TABLE absent ADD COLUMN price;";
+/// Fails on a table with two rows.
+const FAILING: &str = "CREATE UNIQUE INDEX one ON sale(door);";
 
 /// A copy of the chart, with a build in it.
 struct Chart(TempDir);
@@ -136,12 +137,15 @@ impl Application {
 #[ignore = "long, needs helm"]
 async fn pods_found_a_cluster_and_survive_a_full_restart() -> Result<()> {
     let mut pods = Pods::new(Chart::with(&[FIRST])?.render()?)?;
-    // The other pods may wait long for their volumes. The kubelet must not kill the first.
+    // The other pods may wait long for their volumes. The kubelet must not kill the first. They may
+    // also have a release that does not start, so the first must not hold their rollout up.
     pods.start(0)?;
     pods.wait_until(0, "startupProbe").await?;
-    assert!(pods.passes(0, "livenessProbe").await && !pods.passes(0, "readinessProbe").await);
+    pods.wait_until(0, "readinessProbe").await?;
+    assert!(pods.passes(0, "livenessProbe").await && pods.exec(0, "health").is_err());
 
     pods.start_missing().await?;
+    assert!(!pods.log(0).contains("64 digits"), "{}", pods.log(0));
     let mut application = Application::new(&pods)?;
     application.write(&pods, "door").await?;
 
@@ -175,23 +179,24 @@ async fn an_upgrade_ends_and_waiting_pods_serve() -> Result<()> {
     application.write(&pods, "price").await
 }
 
-/// An update fails on the last pod. The rollback begins at the other end, and so needs that pod's
-/// vote. Clients must be served again, and a corrected update must go through.
+/// An update fails on the last pod, on rows that came after the rehearsals. The rollback begins at the
+/// other end, and so needs that pod's vote. Clients must be served again, and a corrected update must
+/// go through.
 #[tokio::test]
 #[ignore = "long, needs helm"]
 async fn a_failed_update_is_rolled_back() -> Result<()> {
     let mut pods = Pods::new(Chart::with(&[FIRST])?.render()?)?;
     pods.start_missing().await?;
     let mut application = Application::new(&pods)?;
-    application.write(&pods, "door").await?;
 
     let failing = revision(&[FIRST, FAILING])?;
     pods.update(2, &failing).await?;
     pods.update(1, &failing).await?;
+    application.write(&pods, "door").await?;
     pods.replace(0, &failing).await?;
     let has_failed = async || {
         assert!(!pods.passes(0, "readinessProbe").await, "Helm would report a success");
-        Ok(pods.log(0).contains("no such table: absent").then_some(()))
+        Ok(pods.log(0).contains("UNIQUE constraint failed").then_some(()))
     };
     wait_for("the update to fail", has_failed).await?;
     assert!(pods.passes(0, "livenessProbe").await && !pods.passes(0, "readinessProbe").await);
@@ -227,4 +232,44 @@ async fn all_pods_move_to_another_namespace() -> Result<()> {
     pods.set_template(&chart.render_with("--namespace shop --set movedFromNamespace=default")?)?;
     pods.start_missing().await?;
     application.write(&pods, "door").await
+}
+
+/// Five pods must outlive the loss of two, and OpenShift must be able to choose the user.
+#[test]
+#[cfg_attr(lacks = "helm", ignore = "needs helm")]
+fn values_choose_the_voters_and_the_user() -> Result<()> {
+    let chart = Chart::with(&[])?;
+    let pod = |flags: &str| {
+        let rendered = chart.render_with(flags)?;
+        anyhow::Ok(rendered.object("StatefulSet", "quire")?["spec"]["template"]["spec"].clone())
+    };
+    for (replicas, expected) in
+        [(1, None), (4, None), (5, Some("5")), (6, Some("5")), (7, Some("7"))]
+    {
+        let pod = pod(&format!("--set replicas={replicas}"))?;
+        let mut variables = items(&pod["containers"][0]["env"]).iter();
+        let voters = variables.find(|it| it["name"] == "QUIRE_ROLES__VOTERS");
+        assert_eq!(voters.map(|it| text(&it["value"])), expected, "{replicas}");
+    }
+
+    assert_eq!(pod("")?["securityContext"]["runAsUser"], 10001);
+    let chosen = pod("--set podSecurityContext.runAsUser=null")?["securityContext"].take();
+    assert!(chosen.get("runAsUser").is_none() && chosen["runAsNonRoot"] == true, "{chosen}");
+    Ok(())
+}
+
+/// The build has a directory for each update, as Diesel makes it.
+#[tokio::test]
+#[cfg_attr(lacks = "helm", ignore = "needs helm")]
+async fn pods_get_the_directories_of_a_build() -> Result<()> {
+    let chart = Chart::with(&[])?;
+    let update = chart.0.path().join("chart/schema/2027-01-01-000000_sale");
+    fs::create_dir(&update)?;
+    fs::write(update.join("up.sql"), FIRST)?;
+    fs::write(update.join("down.sql"), "DROP TABLE sale;")?;
+    fs::write(update.join(".DS_Store"), b"\0\xff")?;
+
+    let mut pods = Pods::new(chart.render_with("--set replicas=1")?)?;
+    pods.start_missing().await?;
+    Application::new(&pods)?.write(&pods, "door").await
 }

@@ -7,8 +7,10 @@ mod closed;
 mod fleet;
 mod instances;
 mod killed;
+mod rehearsals;
 mod rollout;
 mod sections;
+mod status;
 mod tools;
 mod waiting;
 
@@ -59,7 +61,7 @@ async fn three_nodes_are_upgraded_one_at_a_time_while_a_client_writes() -> Resul
     let refused = raw.ask(&raw::open(DATABASE)).await?.failure();
     let (_, why) = refused.context("a node that waits let a client in")?;
     let shut = format!("node {leader} lets no clients in yet: {}", waits_for(1));
-    ensure!(why == shut, "{why}");
+    ensure!(why.starts_with(&format!("{shut}: member 1 (")), "{why}");
     // One write may have been in flight when node 1 stopped.
     ensure!(writer.count() <= written + 1, "rows were acknowledged by a node that waits");
 
@@ -195,7 +197,7 @@ async fn a_dead_node_blocks_the_upgrade_until_it_is_removed() -> Result<()> {
 /// `patch.global.sql`, and the next start succeeds.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
-    let mut fleet = Fleet::old().await?;
+    let mut fleet = Fleet::unrehearsed().await?;
     let db = fleet.database()?;
     db.execute_batch("CREATE TABLE note(word TEXT); INSERT INTO note VALUES ('one'), (NULL)")
         .await?;
@@ -214,11 +216,10 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
     let expected = "quire: failed to apply update 2: 0001_words.sql: statement 2 (line 4, `INSERT \
                     INTO words(word)`): NOT NULL constraint failed: words.word";
     assert_eq!(why, expected);
-    let after =
-        [seen(1, "Needs upgrade", (2, 1)), seen(2, "Blocked", (3, 2)), seen(3, "Blocked", (3, 2))];
+    let after = [seen(1, "Failed", (2, 1)), seen(2, "Blocked", (3, 2)), seen(3, "Blocked", (3, 2))];
     fleet.wait_seen(&after).await?;
     for id in [2, 3] {
-        fleet.wait_gate(id, &waits_for(1)).await?;
+        fleet.wait_says(id, "the update has failed on member 1: failed to apply update 2").await?;
     }
 
     let patch = fleet.cluster.dir(1).join("patch.global.sql");
@@ -242,7 +243,7 @@ async fn an_update_that_fails_is_repaired_by_a_patch() -> Result<()> {
 /// An update fails, and there is no patch. The operator restarts the nodes with the old build.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_cannot_be_finished_is_taken_back() -> Result<()> {
-    let mut fleet = Fleet::old().await?;
+    let mut fleet = Fleet::unrehearsed().await?;
     let old = fleet.old.clone();
     let updates = [("0001_wrong.sql", "INSERT INTO absent VALUES (1);")];
     let wrong = fleet.builds.make("wrong", &["base", "words"], &updates)?;
@@ -427,7 +428,8 @@ async fn a_node_that_waits_serves_no_clients() -> Result<()> {
     let shut = format!("node 3 lets no clients in yet: {}", waits_for(2));
     let mut raw = Raw::connect(fleet.cluster.address(3)).await?;
     let (_, why) = raw.ask(&raw::open(DATABASE)).await?.failure().context("it was let in")?;
-    assert_eq!(why, shut);
+    let awaited = [1, 2].map(|id| format!("member {id} ({})", fleet.cluster.address(id)));
+    assert_eq!(why, format!("{shut}: {}", awaited.join(", ")));
     let refused = fleet.local(3)?.query("SELECT * FROM t", vec![]).await.unwrap_err();
     ensure!(refused.to_string().contains(&shut), "{refused}");
 
@@ -583,7 +585,7 @@ async fn the_last_node_is_killed_in_the_middle_of_its_migration() -> Result<()> 
     for kill in 0..KILLS {
         fleet.cluster.restart(1)?;
         wait_for("the migration to begin", async || {
-            Ok(fleet.last_life(1).contains("an update is applied").then_some(()))
+            Ok(fleet.last_life(1).contains("an update begins").then_some(()))
         })
         .await?;
         // Each round kills the node later in the migration.

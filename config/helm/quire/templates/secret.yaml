@@ -1,5 +1,5 @@
-{{- if not .Values.existingSecret }}
 {{- $name := include "quire.secret" . }}
+{{- if and (not .Values.existingSecret) (eq $name (printf "%s-cluster" .Release.Name)) }}
 {{- $present := lookup "v1" "Secret" .Release.Namespace $name }}
 apiVersion: v1
 kind: Secret
@@ -12,5 +12,5 @@ metadata:
 # `helm template` cannot see the present secret, and draws another. That would lock all clients out.
 immutable: true
 data:
-  secret: {{ dig "data" "secret" (randAlphaNum 64 | b64enc) $present }}
+  secret: {{ dig "data" "secret" (randAlphaNum 64 | sha256sum | b64enc) $present }}
 {{- end }}

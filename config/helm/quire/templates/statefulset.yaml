@@ -1,6 +1,8 @@
 {{- $files := deepCopy .Values.schema.files }}
-{{- range $path, $_ := .Files.Glob "schema/[!.]*" }}
-  {{- $_ := set $files (base $path) ($.Files.Get $path) }}
+{{- range $path, $_ := .Files.Glob "schema/**" }}
+  {{- if not (contains "/." $path) }}
+    {{- $_ := set $files (trimPrefix "schema/" $path) ($.Files.Get $path) }}
+  {{- end }}
 {{- end }}
 {{- $fileNames := keys $files | sortAlpha }}
 {{- if and $files .Values.schema.dir }}
@@ -12,7 +14,7 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "quire.labels" . | nindent 4 }}
 spec:
-  replicas: {{ .Values.replicas }}
+  replicas: {{ include "quire.replicas" . }}
   serviceName: {{ .Release.Name }}-members
   # Founding needs all members, and a restart needs a quorum. Updates still go one pod at a time.
   podManagementPolicy: Parallel
@@ -30,13 +32,7 @@ spec:
       {{- end }}
     spec:
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{ toJson .Values.podSecurityContext }}
       {{- range $key := list "imagePullSecrets" "serviceAccountName" "nodeSelector" "tolerations" "affinity" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}

@@ -44,7 +44,7 @@ impl IdentityArgs {
 pub(crate) fn write_new(path: &Path, text: &str) -> Result<()> {
     let write = || {
         // A temporary file has the mode 0600.
-        let mut file = tempfile::NamedTempFile::new_in(directory_of(path))?;
+        let mut file = crate::scratch::file_in(directory_of(path))?;
         file.write_all(text.as_bytes())?;
         persist(file, path)
     };

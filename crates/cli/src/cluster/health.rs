@@ -106,6 +106,9 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
     let mut troubles = vec![status.why.to_string(), status.wrong.to_string()];
     troubles.retain(|trouble| !trouble.is_empty());
     ensure!(args.rollout || troubles.is_empty(), "{address}: {}", troubles.join("; "));
+    if args.rollout && !status.why.to_string().is_empty() {
+        return Ok("there is no leader until further members are restarted: go on".to_owned());
+    }
     let leader = status.members.iter().find(|member| member.id == status.leader);
     let Some(leader) = leader else { bail!("{address}: it knows no leader") };
     Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))

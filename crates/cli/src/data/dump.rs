@@ -96,6 +96,7 @@ async fn write(dump: &mut Dump, path: &Path) -> Result<()> {
         .mode(0o600)
         .open(path)
         .await
+        .map_err(quire_base::owners::explain(path))
         .with_context(name)?;
     while let Some(piece) = dump.piece().await? {
         file.write_all(&piece).await.with_context(name)?;

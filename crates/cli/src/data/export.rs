@@ -88,7 +88,7 @@ async fn to_file(
         ensure!(args.replace, "{name} exists: name another file, or use --replace");
     }
     let failed = || format!("cannot write {name}");
-    let partial = tempfile::NamedTempFile::new_in(directory).with_context(failed)?;
+    let partial = crate::scratch::file_in(directory).with_context(failed)?;
     let mut file = partial.as_file();
     let is = |end: &str| path.extension().is_some_and(|it| it.eq_ignore_ascii_case(end));
     if is("gz") {

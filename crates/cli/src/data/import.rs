@@ -27,7 +27,7 @@ pub(crate) mod load;
 mod references;
 pub(crate) mod report;
 mod rows;
-mod source;
+pub(super) mod source;
 pub(crate) mod table;
 
 use std::path::PathBuf;

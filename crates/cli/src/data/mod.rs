@@ -11,7 +11,7 @@ pub(crate) mod migrate;
 pub(crate) mod readable;
 pub(crate) mod reads;
 pub(crate) mod replicas;
-pub(crate) mod schema;
+pub mod schema;
 pub mod sets;
 pub(crate) mod settings;
 pub(crate) mod sql_dump;

@@ -1,9 +1,10 @@
 //! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
 //!
-//! *Invariant*: `schema check` uses only a temporary database in memory. So does `schema dump`
-//! without `--database`. `schema new` never overwrites a file.
+//! *Invariant*: `schema check` and `schema dump` change no database of a cluster. `schema new` never
+//! overwrites a file.
 
 mod instances;
+pub mod rehearsal;
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -16,23 +17,22 @@ use serde::Serialize;
 use crate::output::escape::one_line;
 use crate::output::table::with_header;
 use quire_client::{Client, Options, SchemaNode, SchemaStatus};
-use quire_schema::nodes::name_of_member;
+use quire_schema::nodes::{self, name_of_member};
 use quire_schema::{
     self, Database as _, Local, Module, NodeStatus, Replicated, Schema, standard_module,
     stray_files,
 };
-use quire_schema::{EXTENSIONS, MODULE, read_extensions, stray_extensions};
+use quire_schema::{EXTENSIONS, MODULE, stray_extensions};
 
-use super::Functions;
+use crate::NodeRules;
 use crate::args::ServerArgs;
 use crate::process::{say, say_json};
 
 /// Time limit of a member's answer about its gate.
 const ASK_MAX: Duration = Duration::from_secs(2);
 
-/// Time limit of each request in `ask_migrating`. The limit is short, because that function asks
-/// the nodes that are not listed as online, and they may be down.
-const ASK_MIGRATING_MAX: Duration = Duration::from_millis(500);
+/// Time limit of each request in `add_own_reports`. It is short, because some members may be down.
+const ASK_EACH_MAX: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum SchemaCommand {
@@ -49,8 +49,13 @@ pub enum SchemaCommand {
     },
     /// Remove dead instances of an application from its gate, so that no upgrade waits for them
     Remove(instances::RemoveArgs),
-    /// Try the updates of a directory on an empty database in memory
-    Check(Dir),
+    /// Try the updates of a directory: on an empty database, or on a private copy of real data
+    Check {
+        #[command(flatten)]
+        dir: Dir,
+        #[command(flatten)]
+        data: rehearsal::DataArgs,
+    },
     /// Print the flattened schema: of a directory's updates, or of a cluster's database
     Dump {
         #[command(flatten)]
@@ -77,16 +82,16 @@ pub struct Dir {
     dir: PathBuf,
 }
 
-pub(crate) async fn run(command: &SchemaCommand, functions: Functions) -> Result<()> {
+pub(crate) async fn run(command: &SchemaCommand, node: NodeRules) -> Result<()> {
     match command {
         SchemaCommand::Status { database, server, json } => {
             status(database.as_deref(), server, *json).await
         }
         SchemaCommand::Remove(args) => instances::remove(args).await,
-        SchemaCommand::Check(Dir { dir }) => check(dir, functions).await,
+        SchemaCommand::Check { dir: Dir { dir }, data } => check(dir, data, node).await,
         SchemaCommand::Dump { dir: Dir { dir }, database: None, .. } => {
             let schema = read(dir)?;
-            let database = Local::in_memory_with(functions)?;
+            let database = Local::in_memory_with(node.functions)?;
             schema.ensure(&database).await?;
             warn_of_rows(&database).await?;
             say(schema.dump(&database).await?.trim_end());
@@ -132,16 +137,20 @@ fn refuse_strays(strays: &[String]) -> Result<()> {
     Ok(())
 }
 
-async fn check(dir: &Path, functions: Functions) -> Result<()> {
+async fn check(dir: &Path, data: &rehearsal::DataArgs, node: NodeRules) -> Result<()> {
     refuse_strays(&stray_files(dir)?)?;
     if let Some(file) = stray_extensions(dir).first() {
         bail!("no node reads {file:?}: the file of API extensions is named `{EXTENSIONS}`");
     }
-    let mut schema = read(dir)?;
-    schema.strict();
-    let extensions = read_extensions(&dir.join(EXTENSIONS))?;
-    schema.ensure(&Local::in_memory_with(functions)?).await?;
     let module = Module::read(MODULE, dir)?;
+    let extensions = module.extensions()?;
+    if let Some(name) = data.name() {
+        return rehearsal::run(dir, module, (data, &name), node).await;
+    }
+
+    let mut schema = Schema::of([standard_module()?, module.clone()])?;
+    schema.strict();
+    schema.ensure(&Local::in_memory_with(node.functions)?).await?;
     let own = standard_module()?.len();
     say(format_args!(
         "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
@@ -168,7 +177,11 @@ fn new(dir: &Path, name: &str) -> Result<()> {
     if !dir.exists() {
         std::fs::create_dir_all(dir).with_context(|| format!("{}", dir.display()))?;
     }
-    let next = Module::read(MODULE, dir)?.len() + 1;
+    let module = Module::read(MODULE, dir)?;
+    if module.updates().iter().any(|update| update.name().contains('/')) {
+        bail!("{} has a directory for each update: make the next one with its tool", dir.display());
+    }
+    let next = module.len() + 1;
     // A stray file may be meant as the next update, which would then have its number twice.
     let mut strays = stray_files(dir)?;
     strays.retain(|name| {
@@ -257,12 +270,11 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
     }
 }
 
-/// Asks the leader for the state of the gate. The answer of a node that is running a migration
-/// replaces the leader's answer. If the request to the leader fails, asks all members and uses one
-/// of their answers. Returns `None` if no member reports a gate.
+/// Asks the leader for the state of the gate, and adds what only the members themselves know. If the
+/// request to the leader fails, uses the answer of any member. Returns `None` if no member reports a gate.
 pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
-        return Ok(Some(ask_migrating(client, &status).await.unwrap_or(status)));
+        return Ok(Some(add_own_reports(client, status).await));
     }
     let members = client.cluster().await?;
     let asked = members.iter().map(|member| ask_at(client, member.id, &member.address, ASK_MAX));
@@ -281,18 +293,25 @@ async fn ask_at(
     tokio::time::timeout(within, asked).await.ok()?.ok()
 }
 
-/// Looks for a node that is running a schema migration, and returns the status that it reports.
-///
-/// The other nodes see that node's new level and heartbeats only after the migration commits. So
-/// `known` may list the node as not online, and this function asks each such node directly.
-async fn ask_migrating(client: &Client, known: &SchemaStatus) -> Option<SchemaStatus> {
-    let has = |node: &SchemaNode, status: NodeStatus| node.status.to_string() == status.to_string();
-    let absent = known.nodes.iter().filter(|node| !has(node, NodeStatus::Online));
-    let members = absent.filter(|node| node.name.to_string() == name_of_member(node.id));
-    let asked = members.map(|node| ask_at(client, node.id, &node.address, ASK_MIGRATING_MAX));
-    let migrates = |node: &SchemaNode| has(node, NodeStatus::Migrating(Duration::ZERO));
-    let reports = futures::future::join_all(asked).await;
-    reports.into_iter().flatten().find(|report| report.nodes.iter().any(migrates))
+/// Asks each member, because the table of nodes shows neither a running migration nor a failed one.
+/// The whole report of a migrating node counts, since it allows for the heartbeats that it blocks.
+async fn add_own_reports(client: &Client, of_leader: SchemaStatus) -> SchemaStatus {
+    let members =
+        of_leader.nodes.iter().filter(|node| node.name.to_string() == name_of_member(node.id));
+    let asked = members.map(|node| ask_at(client, node.id, &node.address, ASK_EACH_MAX));
+    let reports = Vec::from_iter(futures::future::join_all(asked).await.into_iter().flatten());
+
+    let migrating = NodeStatus::Migrating(Duration::ZERO).to_string();
+    let migrates =
+        |report: &&SchemaStatus| report.nodes.iter().any(|it| it.status.to_string() == migrating);
+    let mut status = reports.iter().find(migrates).cloned().unwrap_or(of_leader);
+    let lines = reports.iter().flat_map(|report| &report.nodes);
+    for failed in lines.filter(|line| line.status.to_string() == nodes::FAILED) {
+        let same = status.nodes.iter_mut().filter(|line| line.id == failed.id);
+        same.filter(|line| line.status.to_string() != migrating)
+            .for_each(|line| line.clone_from(failed));
+    }
+    status
 }
 
 fn table(lines: &[LevelLine]) -> String {
@@ -300,12 +319,17 @@ fn table(lines: &[LevelLine]) -> String {
         with_header(["node", "address", "schema", "API extensions", "status", "its gate"]);
     for line in lines {
         let unasked = if line.name == name_of_member(line.id) { "does not answer" } else { "" };
+        // The last column has the error of a failed update.
+        let status = match line.status == nodes::FAILED && line.gate.is_some() {
+            true => line.status.clone(),
+            false => format!("{}: {}", line.status, line.message),
+        };
         table.add_row([
             one_line(&line.name),
             one_line(&line.address),
             line.schema.to_string(),
             line.api_extensions.to_string(),
-            format!("{}: {}", line.status, line.message),
+            status,
             line.gate.clone().unwrap_or_else(|| unasked.to_owned()),
         ]);
     }

@@ -48,7 +48,7 @@ fn open(target: &str) -> Result<(File, Option<Child>)> {
         let file = match target {
             "off" => File::create("/dev/null")?,
             "stderr" => rustix::io::dup(std::io::stderr())?.into(),
-            path => File::create(path)?,
+            path => File::create(path).map_err(quire_base::owners::explain(path))?,
         };
         return Ok((file, None));
     };

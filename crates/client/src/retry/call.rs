@@ -229,7 +229,13 @@ impl Inner {
                     return Err(DriverError::Member { attempt });
                 }
             };
-            let late = DriverError::TimedOut(format!("{address} {outcome}"));
+            // The deadline may cut the last attempt short, which must not hide a closed gate.
+            let late = DriverError::TimedOut(match (&shut, &outcome) {
+                (Some(why), Outcome::TimedOut(_) | Outcome::Broke(_)) => {
+                    format!("{address} {outcome}; before: {why}")
+                }
+                _ => format!("{address} {outcome}"),
+            });
             shut = match &outcome {
                 Outcome::ClientsRefused(text) => Some(text.clone()),
                 _ => None,

@@ -256,6 +256,17 @@ async fn without_a_leader_the_error_says_who_did_what() {
     call.await.unwrap().unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_late_last_attempt_hides_no_closed_gate() {
+    let leader = Fake::memory();
+    let refusal = format!("node 1 {}: it waits for member 2", code::NO_CLIENTS);
+    leader.fail_next(kind::OPEN, code::NOT_LEADER, &refusal);
+    leader.next(kind::OPEN, Reply::Hang);
+    let db = client(&[&leader]).database("db").timeout(Duration::from_millis(500));
+    let error = db.query("SELECT 1", ()).await.unwrap_err().to_string();
+    assert!(error.starts_with("timed out") && error.contains(&refusal), "{error}");
+}
+
 #[tokio::test]
 async fn rows_come_in_parts() {
     let fake = Fake::tcp().await;

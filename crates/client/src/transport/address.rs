@@ -34,6 +34,12 @@ pub trait Dial: Send + Sync {
         Box::pin(async {})
     }
 
+    /// Returns true for the dialer of the default options.
+    #[doc(hidden)]
+    fn is_default(&self) -> bool {
+        false
+    }
+
     /// Returns true when connections work only in the tokio runtime from which the client is
     /// called, as with a simulated network. The client then runs its background tasks in that
     /// runtime, and not on a thread of its own.
@@ -59,6 +65,10 @@ pub trait Dial: Send + Sync {
 pub struct PlainDial;
 
 impl Dial for PlainDial {
+    fn is_default(&self) -> bool {
+        true
+    }
+
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             Ok(match Kind::of(address) {

@@ -21,7 +21,7 @@ pub struct SchemaNode {
     pub schema: u64,
     /// Number of API extensions in the node's program.
     pub api_extensions: u64,
-    /// Status: Online, Offline, Blocked, Broken, Needs upgrade, Migrating or Pending.
+    /// Status: Online, Offline, Blocked, Broken, Needs upgrade, Migrating, Failed or Pending.
     pub status: Text,
     /// Status as a phrase for operators.
     pub message: Text,

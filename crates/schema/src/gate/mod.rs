@@ -12,6 +12,7 @@ pub(crate) mod derived;
 pub(crate) mod join;
 pub(crate) mod level;
 mod publications;
+pub(crate) mod rehearsal;
 pub(crate) mod status;
 mod verdict;
 pub(crate) mod wait;
@@ -67,8 +68,8 @@ pub(super) struct Tried {
     pub(super) no_nodes: bool,
     /// Number of nodes that this node must wait for, if it must.
     pub(super) behind: Option<usize>,
-    /// Those nodes, for the log.
-    pub(super) awaited: Vec<String>,
+    /// Those nodes.
+    pub(super) awaited: Vec<nodes::NodeRow>,
     /// True when an update or the flattened schema has run.
     pub(super) has_migrated: bool,
     /// True when one of these or the patch file has run.
@@ -163,10 +164,9 @@ impl Attempt {
             facts.counted().try_for_each(|row| join::check_equal(&row.level, level))?;
         }
 
-        let names: Vec<String> =
-            awaited?.iter().map(|row| format!("{} (id {})", row.name, row.id)).collect();
-        let behind = names.len();
-        self.tried.lock().awaited = names;
+        let awaited = Vec::from_iter(awaited?.into_iter().cloned());
+        let behind = awaited.len();
+        self.tried.lock().awaited = awaited;
         if behind > 0 { Err(Error::GracefulAbort { behind }) } else { Ok(()) }
     }
 

@@ -50,7 +50,7 @@ fn without_lone_cr(text: &str) -> String {
 ///
 /// sqlx runs a file in a transaction. To switch foreign keys, such a file first commits that
 /// transaction, and at its end begins one for sqlx to commit.
-fn transaction_bounds(text: &str) -> Result<Vec<Range<usize>>, Error> {
+pub(crate) fn transaction_bounds(text: &str) -> Result<Vec<Range<usize>>, Error> {
     const WORDS: &str = "BEGIN DEFERRED IMMEDIATE EXCLUSIVE COMMIT END TRANSACTION ;";
     // After a forgotten semicolon, the piece includes the next statement.
     let is_bare = |text| lexer::tokens(text).all(|token| is_listed(token, WORDS));

@@ -14,6 +14,7 @@ use crate::as_written;
 use crate::error::{Error, failed};
 use crate::location::Location;
 use crate::placeholders::{self, Values};
+use crate::schema::Update;
 use crate::sections::{DownSection, overrides};
 
 /// Which entries of a folder count, in which order, and with which values.
@@ -140,6 +141,22 @@ impl Folder {
         order::sort(&mut folder, selection);
         folder.warn_of_placeholders();
         Ok(folder)
+    }
+
+    /// Returns the files as updates of a schema gate, in the order in which they run.
+    pub(crate) fn updates(&self) -> Result<Vec<Update>, Error> {
+        let update = |file: &File| {
+            let name = file.name.escape_debug();
+            match (&file.text, &file.objection) {
+                _ if file.number.is_none() => {
+                    Err(format!("{name} is repeatable, but an update runs once"))
+                }
+                (None, _) => Err(format!("{name} is no SQL file")),
+                (_, Some(why)) if !file.is_as_written => Err(format!("{name} {why}")),
+                (Some(text), _) => Ok(Update::of_migration(&file.name, text, file.down)),
+            }
+        };
+        self.all().map(update).collect::<Result<_, _>>().map_err(Error::File)
     }
 
     /// Returns `text`, which is all or a part of `file`, with the values of its placeholders.

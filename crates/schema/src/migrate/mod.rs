@@ -20,7 +20,7 @@
 //! retry or a second command never applies a file twice.
 
 pub(crate) mod baseline;
-mod body;
+pub(crate) mod body;
 mod departures;
 pub(crate) mod entries;
 mod folder;

@@ -102,7 +102,7 @@ impl Applied {
         numbered.filter(move |(number, update)| *number > applied && update.is_compatible())
     }
 
-    pub(super) fn count(&self, module: &str) -> u64 {
+    pub(crate) fn count(&self, module: &str) -> u64 {
         count(&self.counts, module)
     }
 }

@@ -1,4 +1,4 @@
-//! Updates as SQL files in a directory.
+//! Updates as SQL files in a directory, or as a directory each, as Diesel and Prisma have them.
 //!
 //! A *stray* file looks like an update, but is not applied because of its name. Applying it would
 //! raise the level above that of earlier releases, which read the same directory.
@@ -11,6 +11,7 @@ use std::path::Path;
 use super::update::Module;
 use crate::error::{Context, Error, failed};
 use crate::location::Location;
+use crate::migrate::{Folder, Selection};
 use crate::sections::overrides;
 use crate::statement::is_listed;
 use crate::{Extensions, as_written};
@@ -63,7 +64,19 @@ pub(crate) fn has_sql_extension(name: &str) -> bool {
 ///
 /// The directory cannot be read.
 pub fn stray_files(dir: &Path) -> Result<Vec<String>, Error> {
-    stray_files_at(&Location::on_disk(dir))
+    let dir = Location::on_disk(dir);
+    if has_directory_for_each_update(&dir)? { Ok(Vec::new()) } else { stray_files_at(&dir) }
+}
+
+/// True for Diesel's `2026-11-02-101500_ledger/up.sql`, without any SQL file at the top.
+fn has_directory_for_each_update(dir: &Location) -> Result<bool, Error> {
+    let is_sql = |name: &OsString| name.to_string_lossy().ends_with(".sql");
+    let is_update = |name: &OsString| {
+        name.to_string_lossy().starts_with(|c: char| c.is_ascii_digit())
+            && names(&dir.join(name)).is_ok_and(|inner| inner.iter().any(is_sql))
+    };
+    let top = names(dir)?;
+    Ok(!top.iter().any(is_sql) && top.iter().any(is_update))
 }
 
 fn stray_files_at(dir: &Location) -> Result<Vec<String>, Error> {
@@ -94,6 +107,9 @@ impl Module {
     /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`]. If one
     /// is SQL with the next number, the gate fails.
     ///
+    /// A folder of Diesel or Prisma has a directory for each update. It is read as by `quire migrate`,
+    /// and an update has a name such as `2026-11-02-101500_ledger/up.sql`.
+    ///
     /// Four optional files stand for calls: `compatible` for [`Module::with_compatible`],
     /// `down-sections` for [`Module::with_down_section`], `run-as-written` for
     /// [`Module::running_as_written`], and `ignore-history` for [`Module::ignoring_history`].
@@ -106,6 +122,24 @@ impl Module {
     }
 
     pub(crate) fn read_at(name: &str, dir: &Location) -> Result<Module, Error> {
+        let mut module = if has_directory_for_each_update(dir)? {
+            let updates = Folder::read_at(dir, &Selection::default())?.updates()?;
+            Module::numbered(name, (1..).zip(updates))?
+        } else {
+            Module::read_files(name, dir)?
+        };
+        for file in as_written::read(dir)? {
+            module = module.running_as_written(&file).within(as_written::FILE)?;
+        }
+        for file in as_written::read_list(dir, COMPATIBLE)? {
+            module = module.with_compatible(&file).within(COMPATIBLE)?;
+        }
+        module.ignores_history = dir.join(IGNORE_HISTORY).exists();
+        module.extensions = read_extensions_at(&dir.join(EXTENSIONS));
+        Ok(module)
+    }
+
+    fn read_files(name: &str, dir: &Location) -> Result<Module, Error> {
         let mut files = Vec::new();
         for file in names(dir)? {
             let Some(file) = file.to_str().filter(|file| file.ends_with(".sql")) else { continue };
@@ -134,13 +168,6 @@ impl Module {
         for (file, down) in overrides::read(dir)? {
             module.set_down_section(&file, down).within(overrides::FILE)?;
         }
-        for file in as_written::read(dir)? {
-            module = module.running_as_written(&file).within(as_written::FILE)?;
-        }
-        for file in as_written::read_list(dir, COMPATIBLE)? {
-            module = module.with_compatible(&file).within(COMPATIBLE)?;
-        }
-        module.ignores_history = dir.join(IGNORE_HISTORY).exists();
         Ok(module)
     }
 }
@@ -163,8 +190,12 @@ pub const EXTENSIONS: &str = "extensions";
 ///
 /// The file cannot be read, a line is not a valid name, or a name is there twice.
 pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
-    let mut extensions = Extensions::new();
-    let text = match quire_base::text::read_lines(path) {
+    read_extensions_at(&Location::on_disk(path))
+}
+
+fn read_extensions_at(file: &Location) -> Result<Extensions, Error> {
+    let (mut extensions, path) = (Extensions::new(), file.path());
+    let text = match file.read_lines() {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
         Err(error) => return Err(failed(path, &error)),
@@ -228,6 +259,35 @@ mod tests {
         assert_eq!(error, "updates map misses version 2: 0003_c.sql is number 3");
         let error = files(&["0001_a.sql", "0001_b.sql"]).unwrap_err().to_string();
         assert_eq!(error, "0001_a.sql and 0001_b.sql both have the number 1");
+    }
+
+    #[test]
+    fn a_directory_for_each_update() {
+        let dir = tempfile::tempdir().unwrap();
+        for (file, text) in [
+            ("2026-12-01-090000_memo/up.sql", "BEGIN; ALTER TABLE a ADD memo; COMMIT;"),
+            ("2026-11-02-101500_ledger/up.sql", "CREATE TABLE a(x);"),
+            ("2026-11-02-101500_ledger/down.sql", "DROP TABLE a;"),
+            ("compatible", "2026-12-01-090000_memo/up.sql"),
+            ("extensions", "memos"),
+            (".keep", ""),
+        ] {
+            let path = dir.path().join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        let module = Module::read("app", dir.path()).unwrap();
+        let found = module
+            .updates()
+            .iter()
+            .map(|it| (it.name(), it.up_section().unwrap().trim(), it.is_compatible()));
+        let expected = [
+            ("2026-11-02-101500_ledger/up.sql", "CREATE TABLE a(x);", false),
+            ("2026-12-01-090000_memo/up.sql", "ALTER TABLE a ADD memo;", true),
+        ];
+        assert_eq!(Vec::from_iter(found), expected);
+        assert_eq!(crate::ApiExtensions::count(&module.extensions().unwrap()), 1);
+        assert_eq!(stray_files(dir.path()), Ok(Vec::new()));
     }
 
     #[test]

@@ -45,6 +45,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::database::{Database, Tx, end};
 use super::error::{Context, Error};
@@ -117,6 +119,24 @@ pub struct Schema {
     pub(crate) finish: Option<Finish>,
     patch: Option<PatchFile>,
     is_strict: bool,
+    /// Set in a rehearsal.
+    pub(crate) rehearsed: Option<Arc<Mutex<Rehearsed>>>,
+}
+
+/// What a [rehearsal](crate::rehearse) has run without an error.
+#[derive(Clone, Debug, Default)]
+pub struct Rehearsed {
+    /// Name and duration of each update.
+    pub updates: Vec<(String, Duration)>,
+    /// The update in Rust before which the rehearsal has ended.
+    pub ended_before: Option<String>,
+}
+
+impl Rehearsed {
+    /// Returns the duration of all updates.
+    pub fn took(&self) -> Duration {
+        self.updates.iter().map(|(_, took)| *took).sum()
+    }
 }
 
 impl Schema {
@@ -269,7 +289,7 @@ impl Schema {
             let mut tx =
                 with_present_names(tx).await.within("failed to check if schema table is there")?;
             let done = match self.apply(&mut *tx, patch.as_ref()).await {
-                Ok(initial) => end(tx, Ok(Ok(initial))).await?,
+                Ok(initial) => end(tx, Ok(Ok(initial))).await.map_err(explain_deferred)?,
                 Err(abort @ Error::GracefulAbort { .. }) => end(tx, Ok(Err(abort))).await?,
                 Err(error) => {
                     tx.set_statement_timeout(BOOKKEEPING_MAX);
@@ -393,8 +413,7 @@ impl Schema {
                 if version <= baseline {
                     tracing::info!(module = of, update = name, "the baseline contains this update");
                 } else {
-                    tracing::info!(module = of, update = name, "an update is applied");
-                    let done = update.run(tx, self.is_strict).await;
+                    let done = self.run(of, update, tx).await;
                     done.map_err(|error| explain_failure(error, &ran, skipped_down))
                         .within(format!("failed to apply update {current}"))?;
                     ran.extend(update.up_section().map(|text| (name, text)));
@@ -410,9 +429,40 @@ impl Schema {
         versions.write(tx).await
     }
 
+    async fn run(&self, module: &str, update: &Update, tx: &mut dyn Tx) -> Result<(), Error> {
+        let name = update.name();
+        let Some(rehearsed) = &self.rehearsed else {
+            tracing::info!(module, update = name, "an update begins");
+            return update.run(tx, self.is_strict).await;
+        };
+        if module == OWN_MODULE {
+            return update.run(tx, self.is_strict).await;
+        }
+        if update.is_function() {
+            rehearsed.lock().ended_before = Some(name.to_owned());
+            return Err(Error::Cancelled);
+        }
+
+        let began = Instant::now();
+        update.run(tx, self.is_strict).await?;
+        rehearsed.lock().updates.push((name.to_owned(), began.elapsed()));
+        Ok(())
+    }
+
     async fn call_hook(&self, change: Change, tx: &mut dyn Tx) -> Result<(), Error> {
         let Some(hook) = &self.hook else { return Ok(()) };
         hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
+    }
+}
+
+/// SQLite checks a deferred foreign key at the commit, and names no table there.
+fn explain_deferred(error: Error) -> Error {
+    match error.database() {
+        Some(cause) if cause.text == "FOREIGN KEY constraint failed" => error.context(
+            "the updates leave a row without its parent (to see the table, end the last one with \
+             PRAGMA foreign_key_check)",
+        ),
+        _ => error,
     }
 }
 

@@ -8,9 +8,10 @@ use futures::future::BoxFuture;
 
 use super::files::parse_name;
 use super::script::Script;
+use crate::migrate::body::transaction_bounds;
 use crate::migrate::entries::{Kind, Kinds};
-use crate::sections::{DownSection, Sections};
-use crate::{Error, Tx};
+use crate::sections::{DownSection, Sections, blank};
+use crate::{Error, Extensions, Tx};
 
 type Function =
     Arc<dyn for<'t> Fn(&'t mut dyn Tx) -> BoxFuture<'t, Result<(), Error>> + Send + Sync>;
@@ -42,6 +43,17 @@ impl Update {
     fn with_down_section(name: &str, text: &str, down: DownSection) -> Update {
         let sections = Arc::new(Sections::of(name, text, down));
         let work = UpdateBody::Sql(text.into(), sections);
+        Update { name: name.to_owned(), work, is_as_written: false, is_compatible: false }
+    }
+
+    /// Creates an update from another tool's file, which may have its own BEGIN and COMMIT.
+    pub(crate) fn of_migration(name: &str, text: &str, down: DownSection) -> Update {
+        let mut sections = Sections::of(name, text, down);
+        // The engine refuses bounds that do not pair, if the update is still to run.
+        if let Ok(bounds) = transaction_bounds(&sections.up) {
+            sections.up = blank(&sections.up, &bounds);
+        }
+        let work = UpdateBody::Sql(text.into(), Arc::new(sections));
         Update { name: name.to_owned(), work, is_as_written: false, is_compatible: false }
     }
 
@@ -83,6 +95,10 @@ impl Update {
     /// True when old builds can live with the update: see [`Module::with_compatible`].
     pub fn is_compatible(&self) -> bool {
         self.is_compatible
+    }
+
+    pub(crate) fn is_function(&self) -> bool {
+        matches!(self.work, UpdateBody::Function(_))
     }
 
     /// Returns the SQL without a byte order mark; `None` for a function.
@@ -139,13 +155,21 @@ pub struct Module {
     pub(super) ignores_history: bool,
     /// A file of its directory that is meant as a further update, but has no such name.
     pub(super) misnamed: Option<String>,
+    /// What the file `extensions` of its directory says. Only a node's gate asks for that.
+    pub(super) extensions: Result<Extensions, Error>,
 }
 
 impl Module {
     /// Creates a module without updates.
     pub fn new(name: &str) -> Module {
-        let name = name.to_owned();
-        Module { name, updates: Vec::new(), baseline: 0, ignores_history: false, misnamed: None }
+        Module {
+            name: name.to_owned(),
+            updates: Vec::new(),
+            baseline: 0,
+            ignores_history: false,
+            misnamed: None,
+            extensions: Ok(Extensions::new()),
+        }
     }
 
     /// Creates a module of SQL files in any order: `NNNN_WORDS.sql`, numbered from 1 without a gap.
@@ -278,6 +302,12 @@ impl Module {
     /// Returns the name of the module.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the API extensions that the module's directory lists.
+    #[doc(hidden)]
+    pub fn extensions(&self) -> Result<Extensions, Error> {
+        self.extensions.clone()
     }
 
     /// Adds an update after the last one.

@@ -292,6 +292,12 @@ impl Catalog {
         &self.node.spill
     }
 
+    /// [Scales](limits::scaled) the buffers for hashes and new deltas to this `limits.memory`.
+    pub fn fit_to_memory(&self, memory: u64) {
+        self.node.hashes.fit_to_memory(memory);
+        self.node.spill.set_delta_bytes_max(limits::scaled(limits::ENTRY_BYTES_MAX, memory));
+    }
+
     /// Frees the memory of cached page hashes.
     pub fn forget_cached_hashes(&self) {
         self.node.hashes.clear();

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 
+use quire_base::limits;
+
 use super::base_file::BaseFile;
 use super::page::PageNo;
 
@@ -22,6 +24,8 @@ pub(super) type Edition = u64;
 
 pub(super) struct HashCache {
     slots: Box<[RwLock<Option<Box<Block>>>]>,
+    /// Only so many slots are filled.
+    slots_used: AtomicU64,
     editions: AtomicU64,
 }
 
@@ -35,7 +39,11 @@ struct Block {
 impl HashCache {
     pub(super) fn new() -> HashCache {
         let slots = (0..SLOTS).map(|_| RwLock::default()).collect();
-        HashCache { slots, editions: AtomicU64::new(0) }
+        HashCache { slots, slots_used: AtomicU64::new(SLOTS as u64), editions: AtomicU64::new(0) }
+    }
+
+    pub(super) fn fit_to_memory(&self, memory: u64) {
+        self.slots_used.store(limits::scaled(SLOTS, memory) as u64, Ordering::Relaxed);
     }
 
     pub(super) fn new_edition(&self) -> Edition {
@@ -66,7 +74,8 @@ impl HashCache {
     /// The blocks of one edition get neighbouring slots, so that they do not replace each other.
     fn slot(&self, edition: Edition, number: u32) -> &RwLock<Option<Box<Block>>> {
         let first = edition.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
-        &self.slots[((first + u64::from(number)) % SLOTS as u64) as usize]
+        &self.slots
+            [((first + u64::from(number)) % self.slots_used.load(Ordering::Relaxed)) as usize]
     }
 
     pub(super) fn clear(&self) {

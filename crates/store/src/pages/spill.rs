@@ -36,7 +36,9 @@ pub struct SpillSpace {
     disk: Arc<dyn Disk>,
     room: Arc<Room>,
     used_bytes: AtomicU64,
-    bytes_max: u64,
+    bytes_max: AtomicU64,
+    /// Size above which a new delta moves from memory to a file.
+    delta_bytes_max: AtomicUsize,
     /// Bytes of pages in memory, over all databases.
     heap_bytes: AtomicUsize,
     heap_bytes_max: AtomicUsize,
@@ -134,7 +136,8 @@ impl SpillSpace {
             disk,
             room,
             used_bytes: AtomicU64::new(0),
-            bytes_max,
+            bytes_max: AtomicU64::new(bytes_max),
+            delta_bytes_max: AtomicUsize::new(limits::ENTRY_BYTES_MAX),
             heap_bytes: AtomicUsize::new(0),
             heap_bytes_max: AtomicUsize::new(limits::PAGES_HEAP_BYTES_MAX),
             ahead_bytes: AtomicUsize::new(0),
@@ -154,6 +157,23 @@ impl SpillSpace {
 
     pub fn used_bytes(&self) -> u64 {
         self.used_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Returns the size of all files beyond which uncommitted transactions get no more space.
+    pub fn bytes_max(&self) -> u64 {
+        self.bytes_max.load(Ordering::Relaxed)
+    }
+
+    pub fn set_bytes_max(&self, bytes: u64) {
+        self.bytes_max.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn delta_bytes_max(&self) -> usize {
+        self.delta_bytes_max.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_delta_bytes_max(&self, bytes: usize) {
+        self.delta_bytes_max.store(bytes.max(limits::PART_BYTES_MAX), Ordering::Relaxed);
     }
 
     pub fn heap_bytes(&self) -> usize {
@@ -185,7 +205,7 @@ impl SpillSpace {
 
     /// Fails if `bytes` more would exceed the limit, or if the disk has little free space.
     fn check_room(&self, bytes: u64) -> io::Result<()> {
-        if self.used_bytes() + bytes > self.bytes_max || self.room.is_short() {
+        if self.used_bytes() + bytes > self.bytes_max() || self.room.is_short() {
             let what = "no temporary space is left for large transactions: try again later, or use \
                         smaller ones";
             return Err(io::Error::new(io::ErrorKind::StorageFull, what));

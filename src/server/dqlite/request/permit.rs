@@ -128,7 +128,7 @@ impl DqliteConnection {
 
     pub(super) fn show_token(&mut self, token: &str) {
         self.options.is_gate = self.client.origin == Origin::Member && token == gate_commits::TOKEN;
-        if !self.client.caller.is_trusted() {
+        if self.client.origin.heeds_token_of(&self.client.caller) {
             self.client.caller.show_token(token);
             self.open.iter_mut().for_each(|open| open.session.authenticate(&self.client));
         }

@@ -36,7 +36,9 @@ impl HttpRequest {
     /// Returns a request of the same connection and database, by a caller with this token.
     pub(crate) fn with_token(&self, token: Option<&str>) -> HttpRequest {
         let mut client = self.client.clone();
-        if let Some(token) = token.filter(|it| !it.is_empty() && !client.caller.is_trusted()) {
+        if let Some(token) =
+            token.filter(|it| !it.is_empty() && client.origin.heeds_token_of(&client.caller))
+        {
             client.caller.show_token(token);
         }
         self.derive(client, Request::new(Body::empty()))

@@ -69,11 +69,7 @@ pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Ur
         Err(_) => must_lead.then(|| "this node does not lead".into()),
     };
     let why = if options::flag(&uri, "rollout")? {
-        // A probe that also routes clients must not fail on all nodes for the disk of one.
-        let is_own = options::flag(&uri, "own")?;
-        let of_others = || context.member.why_no_restarts().filter(|_| !is_own);
-        let why = context.member.why_not_rolled_out().await;
-        why.or_else(|| why_no_rules(&context)).or_else(of_others)
+        why_no_rollout(&context, options::flag(&uri, "own")?).await
     } else {
         why_not_ready(&context)
     };
@@ -90,6 +86,19 @@ fn with_cluster(context: &ConnectionContext, mut response: Response) -> Response
         response.headers_mut().insert(CLUSTER_HEADER, name);
     }
     response
+}
+
+/// Returns why the next member must not be restarted yet.
+async fn why_no_rollout(context: &ConnectionContext, is_own: bool) -> Option<String> {
+    let outage = context.member.outage();
+    if outage.as_ref().is_some_and(|outage| outage.needs_restarts()) {
+        return None;
+    }
+    // A probe that also routes clients must not fail on all nodes for the disk of one.
+    let of_others = || context.member.why_no_restarts().filter(|_| !is_own);
+    let why = context.member.why_not_rolled_out().await;
+    let why = why.or_else(|| why_no_rules(context)).or_else(of_others)?;
+    Some(why + &outage.and_then(|outage| outage.advice_for_kubernetes()).unwrap_or_default())
 }
 
 fn why_not_ready(context: &ConnectionContext) -> Option<String> {

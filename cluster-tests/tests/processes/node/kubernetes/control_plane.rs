@@ -152,10 +152,26 @@ async fn kubernetes_installs_upgrades_and_rolls_back_the_chart() -> Result<()> {
     plane.set_ready(1)?;
     plane.wait_for_builds([1, 1, 1]).await?;
 
+    // The rehearsal fails on pod 2, which never becomes ready.
+    plane.set_ready(0)?;
+    plane.helm(&Chart::with(&[FIRST, FAILING])?, INSTALL)?;
+    plane.wait_for_builds([1, 1, 2]).await?;
+    plane.helm(&first, "rollback quire")?;
+    plane.wait_for_builds([1, 1, 1]).await?;
+
     let redrawn = plane.try_template(&first, "quire").unwrap_err().to_string();
     assert!(redrawn.contains("field is immutable when `immutable` is set"), "{redrawn}");
     plane.helm(&first, "uninstall quire")?;
     plane.helm(&first, INSTALL)?;
     assert_eq!(plane.get("secret/quire-cluster")?["data"], secret);
+
+    // An upgrade forgets the values of the install.
+    plane.helm(&bare, "install big ./chart --set image=quire:1,replicas=5,existingSecret=own")?;
+    let installed = plane.get("statefulset/big")?["spec"].take();
+    let notes = plane.helm(&bare, "upgrade big ./chart --set image=quire:1")?;
+    assert_eq!(plane.get("statefulset/big")?["spec"], installed);
+    assert!(plane.get("secret/big-cluster").is_err());
+    assert!(notes.contains("kubectl delete pod -n default big-0 big-1 big-2 big-3\n"), "{notes}");
+    assert!(notes.trim_end().ends_with("big-0 -- quire health"), "{notes}");
     Ok(())
 }

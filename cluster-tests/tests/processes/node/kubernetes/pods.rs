@@ -155,11 +155,15 @@ impl Pods {
             fs::remove_dir_all(&dir)?;
             fs::create_dir_all(dir.join("..data"))?;
 
-            // The kubelet shows each file through a link.
+            // The kubelet shows each entry at the top through a link.
             let project = |name: &str, content: &[u8]| {
-                let target = Path::new("..data").join(name);
-                fs::write(dir.join(&target), content)?;
-                symlink(target, dir.join(name))
+                let (file, top) = (dir.join("..data").join(name), name.split('/').next().unwrap());
+                fs::create_dir_all(file.parent().unwrap())?;
+                fs::write(file, content)?;
+                match dir.join(top).exists() {
+                    true => Ok(()),
+                    false => symlink(Path::new("..data").join(top), dir.join(top)),
+                }
             };
             if let Some(name) = volume["secret"]["secretName"].as_str() {
                 let data = &self.installed.object("Secret", name)?["data"];
@@ -183,7 +187,7 @@ impl Pods {
         Ok(())
     }
 
-    /// Starts the pods that do not run, and waits until all are ready.
+    /// Starts the pods that do not run, and waits until all are ready and know a leader.
     pub async fn start_missing(&mut self) -> Result<()> {
         for ordinal in 0..self.pods.len() {
             if self.pods[ordinal].process.is_none() {
@@ -191,6 +195,8 @@ impl Pods {
             }
         }
         for ordinal in 0..self.pods.len() {
+            let knows = async || Ok(self.exec(ordinal, "cluster list").ok());
+            wait_for("a leader", knows).await.with_context(|| self.log(ordinal))?;
             self.wait_until(ordinal, "readinessProbe").await?;
         }
         Ok(())

@@ -5,28 +5,17 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use cluster_tests::Options;
 use cluster_tests::commands::{refused, run};
 use cluster_tests::tools::last_release;
-use cluster_tests::{Options, wait_for};
 
 use super::fleet::{BEHIND, DATABASE, Fleet, Writer, waits_for};
-
-async fn wait_says(fleet: &Fleet, id: usize, words: &str) -> Result<()> {
-    wait_for(&format!("node {id} to say: {words}"), async || {
-        Ok(fleet
-            .report(id)
-            .await
-            .filter(|report| report.gate.to_string().contains(words))
-            .map(drop))
-    })
-    .await
-}
 
 /// The last node migrates with a corrected update. The two that have waited with the failing text
 /// must go on voting, even without any option.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_corrected_update_ends_no_running_node() -> Result<()> {
-    let mut fleet = Fleet::old().await?;
+    let mut fleet = Fleet::unrehearsed().await?;
     let fixed = fleet.new.clone();
     let updates = [("0001_words.sql", "INSERT INTO absent VALUES (1);")];
     let bad = fleet.builds.make("bad", &["base", "words"], &updates)?;
@@ -36,7 +25,7 @@ async fn a_corrected_update_ends_no_running_node() -> Result<()> {
     }
     fleet.upgrade(1, &fixed)?;
     for id in [3, 2] {
-        wait_says(&fleet, id, "another text of 0001_words.sql").await?;
+        fleet.wait_says(id, "another text of 0001_words.sql").await?;
         // The last node was restarted. During an election, the probe would say that instead.
         fleet.cluster.wait_for_leader().await?;
         refused(&fleet.cluster.quire_at(id, &["health", "--rollout"])?, "restart this node")?;

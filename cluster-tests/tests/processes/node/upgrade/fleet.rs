@@ -84,6 +84,11 @@ impl Fleet {
         Fleet::old_with(Options::new(3)).await
     }
 
+    /// Like [`Fleet::old`], but an update first runs on the last node.
+    pub async fn unrehearsed() -> Result<Fleet> {
+        Fleet::old_with(Options::new(3).set("schema.rehearse", "false")).await
+    }
+
     pub async fn old_with(options: Options) -> Result<Fleet> {
         let builds = Builds::new()?;
         let (old, new) = (builds.old()?, builds.new_words()?);
@@ -141,17 +146,32 @@ impl Fleet {
         self.at(id).ok()?.schema().await.ok()
     }
 
-    /// Waits until the gate of a node has this status text.
+    /// Waits until the gate of a node has this status text. A waiting gate also names the members
+    /// that it waits for, and must have passed its rehearsal.
     pub async fn wait_gate(&self, id: usize, gate: &str) -> Result<()> {
         let mut last = None;
         let what = format!("the gate of node {id} to say: {gate}");
         let waited = wait_for(&what, async || {
             last = self.report(id).await;
-            let found = last.as_ref().is_some_and(|report| report.gate.to_string() == gate);
-            Ok(found.then_some(()))
+            let said = last.as_ref().map(|report| report.gate.to_string()).unwrap_or_default();
+            let rest = said.strip_prefix(gate);
+            let names_members = |rest: &str| rest.starts_with(": member") && rest.ends_with(')');
+            Ok(rest.filter(|rest| rest.is_empty() || names_members(rest)).map(drop))
         });
         let waited = waited.await;
         waited.with_context(|| format!("it says {:?}", last.map(|last| last.gate)))
+    }
+
+    /// Waits until the gate of a node has these words in its status text.
+    pub async fn wait_says(&self, id: usize, words: &str) -> Result<()> {
+        let mut said = String::new();
+        let what = format!("node {id} to say: {words}");
+        let waited = wait_for(&what, async || {
+            said = self.report(id).await.unwrap_or_default().gate.to_string();
+            Ok(said.contains(words).then_some(()))
+        });
+        let waited = waited.await;
+        waited.with_context(|| format!("it says: {said}"))
     }
 
     pub async fn wait_open(&self, ids: &[usize]) -> Result<()> {

@@ -30,7 +30,7 @@ async fn start() -> Result<Fleet> {
 }
 
 /// The whole script.
-async fn roll(fleet: &mut Fleet, ids: &[usize], build: &Path) -> Result<()> {
+pub(super) async fn roll(fleet: &mut Fleet, ids: &[usize], build: &Path) -> Result<()> {
     for &id in ids {
         fleet.upgrade(id, build)?;
         wait_passes(fleet, id, "/readyz?rollout").await?;
@@ -38,12 +38,12 @@ async fn roll(fleet: &mut Fleet, ids: &[usize], build: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn passes(fleet: &Fleet, id: usize, path: &str) -> bool {
+pub(super) async fn passes(fleet: &Fleet, id: usize, path: &str) -> bool {
     let reply = Http::plain(fleet.cluster.address(id)).send(&format!("GET {path}"), "").await;
     reply.is_ok_and(|reply| reply.status == 200)
 }
 
-async fn wait_passes(fleet: &Fleet, id: usize, path: &str) -> Result<()> {
+pub(super) async fn wait_passes(fleet: &Fleet, id: usize, path: &str) -> Result<()> {
     let passed = wait_for(path, async || Ok(passes(fleet, id, path).await.then_some(()))).await;
     passed.with_context(|| format!("node {id}: {}", fleet.last_life(id)))
 }
@@ -79,16 +79,17 @@ async fn a_script_goes_back_before_the_migration_and_then_upgrades() -> Result<(
     Ok(())
 }
 
-/// An update fails on the last node. The probe must stop the script there. The same script must
-/// then restore the old build, even if it comes to the failed node last.
+/// An update fails on the last node, on a row that came after the rehearsals. The probe must stop the
+/// script there. The same script must then restore the old build, even if it comes to that node last.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_goes_back_after_a_failed_update() -> Result<()> {
     let mut fleet = start().await?;
     let old = fleet.old.clone();
-    let sql = format!("{WORDS}INSERT INTO words(word) VALUES (NULL);");
+    let sql = format!("{WORDS}INSERT INTO words(word) SELECT NULL FROM written;");
     let failing = fleet.builds.make("failing", &[], &[FIRST, (SECOND, &sql)])?;
 
     roll(&mut fleet, &[3, 2], &failing).await?;
+    fleet.database()?.execute("INSERT INTO written VALUES (0, 'late')", ()).await?;
     fleet.upgrade(1, &failing)?;
     wait_for("the update to fail", async || {
         let has_failed = fleet.last_life(1).contains("NOT NULL constraint failed");

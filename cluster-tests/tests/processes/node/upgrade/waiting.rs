@@ -230,7 +230,7 @@ async fn a_slow_update_runs_once() -> Result<()> {
         fleet.wait_gate(id, &waits_for(id - 1)).await?;
     }
     fleet.upgrade(1, &build)?;
-    let applied = "an update is applied";
+    let applied = "an update begins";
     wait_for("the update to begin", async || {
         Ok(fleet.last_life(1).contains(applied).then_some(()))
     })

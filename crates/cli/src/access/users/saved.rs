@@ -123,7 +123,7 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
     let input: Box<dyn Read> = if path == piped::NAME {
         Box::new(io::stdin())
     } else {
-        Box::new(std::fs::File::open(path)?)
+        Box::new(std::fs::File::open(path).map_err(quire_base::owners::explain(path))?)
     };
     input.take(limits::FRAME_BYTES_MAX as u64).read_to_end(&mut bytes)?;
     let bytes = quire_base::text::decode(&bytes)?.into_bytes();

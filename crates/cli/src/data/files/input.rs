@@ -119,7 +119,7 @@ impl Input {
             let stamp = Stamp::of(&io::stdin().as_fd().try_clone_to_owned()?.into())?;
             begin(Box::new(progress.wrap_read(io::stdin())), false, stamp)?
         } else {
-            let file = File::open(path)?;
+            let file = File::open(path).map_err(quire_base::owners::explain(path))?;
             let metadata = file.metadata()?;
             let stamp = Stamp::of(&file)?;
             let rest = progress_bar(metadata.len()).wrap_read(file);

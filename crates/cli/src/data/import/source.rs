@@ -21,29 +21,35 @@ use quire_base::sqlite_file::{self, FileHeader, HEADER_BYTES};
 
 use crate::data::files::input::beside;
 
-pub(super) struct Source {
+pub(crate) struct Source {
     /// Holds the read transaction. Declared before `file`, because closing any descriptor of a file
     /// releases all locks of this process on that file.
     lock: Connection,
     file: File,
-    pub(super) page_size: u32,
-    pub(super) pages: u32,
+    pub(crate) page_size: u32,
+    pub(crate) pages: u32,
     /// Offset of the next piece.
     offset: u64,
 }
 
 impl Source {
     /// Opens an SQLite file, which messages call `name`. Uses the path `copy` if it must be copied.
-    pub(super) fn open(
+    pub(crate) fn open(
         path: &Path,
         name: &str,
         copy: &Path,
         functions: Functions,
     ) -> Result<Source> {
-        let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
+        let file = File::open(path)
+            .map_err(quire_base::owners::explain(path))
+            .with_context(|| format!("cannot read {name}"))?;
         let mut header = Vec::new();
         let read = (&file).take(HEADER_BYTES as u64).read_to_end(&mut header);
         read.with_context(|| format!("cannot read {name}"))?;
+        ensure!(
+            header.iter().zip(sqlite_file::SQLITE_MAGIC).all(|(found, wanted)| found == wanted),
+            "{name} is no SQLite file: `quire dump` writes one, and `zstd -d` unpacks a backup into one"
+        );
         let header = FileHeader::read(&header, rusqlite::version())
             .map_err(|why| anyhow!("{name} {why}"))?;
         // An absolute path is never taken for a URI, and the `-wal` of a link is at its target.
@@ -86,7 +92,7 @@ impl Source {
     }
 
     /// Returns the next whole pages, or `None` at the end.
-    pub(super) fn next(&mut self) -> io::Result<Option<Bytes>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<Bytes>> {
         let left = u64::from(self.pages) * u64::from(self.page_size) - self.offset;
         let mut pages =
             vec![0; usize::try_from(left).unwrap_or(usize::MAX).min(IMPORT_PIECE_BYTES)];

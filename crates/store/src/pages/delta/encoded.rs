@@ -1,5 +1,5 @@
-//! An encoded delta on its way to Raft. A delta that is too large for one log entry is split into
-//! parts, which are kept in a file.
+//! An encoded delta on its way to Raft. A delta that is too large for one log entry, or for the node's
+//! memory, is split into parts, which are kept in a file.
 //!
 //! Parts end between pages, so that each can be applied separately. The first part begins with the
 //! delta's header.
@@ -113,7 +113,7 @@ impl PagesWriter {
                 file.append(&self.pending)?;
                 self.pending.clear();
             }
-            None if self.pending.len() > limits::ENTRY_BYTES_MAX => {
+            None if self.pending.len() > self.space.delta_bytes_max() => {
                 let file = SpillFile::new(&self.space)?;
                 file.append(&self.pending[DeltaHeader::BYTES..])?;
                 self.pending = Vec::with_capacity(limits::PART_BYTES_MAX);
@@ -126,7 +126,7 @@ impl PagesWriter {
 
     /// Writes the remaining pages. After that only the header is missing.
     pub(crate) fn end(mut self) -> io::Result<WrittenPages> {
-        if self.file.is_none() && self.pending.len() > limits::ENTRY_BYTES_MAX {
+        if self.file.is_none() && self.pending.len() > self.space.delta_bytes_max() {
             let file = SpillFile::new(&self.space)?;
             file.append(&self.pending[DeltaHeader::BYTES..])?;
             self.pending.clear();

@@ -157,7 +157,7 @@ impl Applier<'_> {
             Content::Rebuilt(rebuilt, _) => rebuilt.file,
             Content::Backup(mut reader) => {
                 let mut file =
-                    NamedTempFile::new_in(directory_of(path)).with_context(cannot_write)?;
+                    crate::scratch::file_in(directory_of(path)).with_context(cannot_write)?;
                 while let Some(pages) = reader.next().await? {
                     file.write_all(&pages).with_context(cannot_write)?;
                 }

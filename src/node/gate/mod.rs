@@ -1,9 +1,17 @@
-//! Schema gate of the node (`schema.dir`): no client is let in to the gate's database until it has a
-//! schema that this node's build can use.
+//! Schema gate of the node: no client is let in to the gate's database until it has a schema that
+//! this node's build can use.
 //!
 //! [`quire_schema`] implements the gate, and this module runs it on a node. The *table of nodes*
 //! (`quire_nodes`) has a row for each node, with its level and its *heartbeat*: the time when the
-//! node was last seen. The leader writes the heartbeats of all nodes.
+//! node was last seen.
+//!
+//! | file | content |
+//! |---|---|
+//! | `program` | the updates of this build |
+//! | `notice` | what the node says about its closed gate |
+//! | `rehearsal` | while it waits, the node tries its updates on a private copy |
+//! | `awaited` | the members that it waits for |
+//! | `rows` | the leader's care of the table of nodes |
 //!
 //! The gate uses that table through a database client. A member with a closed gate refuses ordinary
 //! clients, so the gate's client connects as a peer, on `Channel::Client`.
@@ -11,7 +19,13 @@
 //! *Invariant*: a node never opens the gate's database for a client before the gate is open. Only
 //! the gate's first verdict can end the node, so no other node's build costs the cluster a vote.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod awaited;
+mod notice;
+mod program;
+mod rehearsal;
+mod rows;
+
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::path::Path;
@@ -21,6 +35,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -32,21 +47,19 @@ use crate::member::{Leadership, Member, gate_commits};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::server::SchemaReporter;
-use quire_base::{DatabaseId, DatabaseName, MemberInfo, NodeId, address};
+use quire_base::{DatabaseId, DatabaseName, NodeId};
 use quire_client::{Client, Dial, Options, ReadLevel};
 use quire_config::{Config, WhenBehind};
 use quire_disk::Disk;
-use quire_schema::nodes::{
-    self, BACKGROUND_UPDATE, HEARTBEAT_EVERY, NodeRow, OFFLINE_MIN, name_of_member,
-};
+use quire_schema::nodes::{HEARTBEAT_EVERY, NodeRow, OFFLINE_MIN, name_of_member};
 use quire_schema::{
-    self, Cluster, EXTENSIONS, Error, Extensions, FileSystem, Gate, MODULE, Module, Notify,
-    Registration, Replicated, Signal, Status, Watch, read_extensions, stray_extensions,
+    self, Cluster, Error, FileSystem, Gate, Module, Notify, Registration, Replicated, Signal,
+    Status, Watch,
 };
 use quire_store::pages::Store;
 
-/// A member gets a heartbeat only if it answered the leader within this time.
-const SILENCE_MAX: Duration = Duration::from_secs(4);
+use notice::{Notice, Verdict};
+pub(crate) use program::Program;
 
 /// Pause after which a closed gate checks again, although no row has changed.
 const RECHECK: Duration = Duration::from_secs(30);
@@ -63,37 +76,23 @@ const LOOK_MAX: Duration = Duration::from_secs(5);
 
 const TELL_MAX: Duration = Duration::from_secs(2);
 
-/// Content of the directory `schema.dir`.
-pub(crate) struct Program {
-    module: Module,
-    extensions: Extensions,
-}
-
-impl Program {
-    /// Reads `schema.dir`; `None` if the node has no gate.
-    pub(crate) fn read(config: &Config) -> Result<Option<Program>, NodeError> {
-        let Some(dir) = &config.schema.dir else { return Ok(None) };
-        let wrong = |error: &Error| {
-            NodeError::Configuration(format!("schema.dir {}: {error}", dir.display()))
-        };
-        let module = Module::read(MODULE, dir).map_err(|error| wrong(&error))?;
-        let extensions = read_extensions(&dir.join(EXTENSIONS)).map_err(|error| wrong(&error))?;
-        let module = module.with_baseline(config.schema.baseline.into());
-        quire_schema::Schema::of([module.clone()]).map_err(|error| wrong(&error))?;
-        Ok(Some(Program { module, extensions }))
-    }
-}
-
 pub(crate) struct NodeGate {
     member: Arc<Member>,
     cluster: Cluster,
     client: Client,
     database: String,
+    module: Module,
+    disk: Arc<dyn Disk>,
+    /// Changes only through [`NodeGate::announce`].
+    notice: Mutex<Notice>,
+    state: watch::Sender<Gate>,
+    failures: watch::Sender<BTreeMap<NodeId, String>>,
     /// Wakes the waiting gate, so that it checks the levels again. `follow` and `note_upgraded`
     /// send this signal.
     signal: Arc<Signal>,
     /// True once the node has served, or has stayed up behind its closed gate.
     has_started: AtomicBool,
+    /// Why the program around the node should exit.
     failed: watch::Sender<Option<String>>,
 }
 
@@ -117,7 +116,7 @@ impl NodeGate {
         let registration =
             Registration { id: member.id(), name: name_of_member(member.id()), address };
         let cluster = Cluster::builder()
-            .module(program.module)
+            .module(program.module.clone())
             .api_extensions(Arc::new(program.extensions))
             .file_system(Arc::new(Here(disk.clone())))
             .database_name(&database)
@@ -136,20 +135,50 @@ impl NodeGate {
             api_extensions = level.api_extensions,
             "clients are refused until all nodes have this schema level"
         );
-        for file in config.schema.dir.iter().flat_map(|dir| stray_extensions(dir)) {
-            tracing::warn!(file, "this file is not read: API extensions are in `{EXTENSIONS}`");
-        }
         let gate = NodeGate {
             member: member.clone(),
             cluster,
             client,
             database,
+            module: program.module,
+            disk: disk.clone(),
+            notice: Mutex::new(Notice::starting()),
+            state: watch::Sender::new(Gate::Starting),
+            failures: watch::Sender::default(),
             signal: Arc::default(),
             has_started: AtomicBool::new(false),
             failed: watch::Sender::new(None),
         };
-        gate.member.shut(&Gate::Starting.to_string());
+        gate.close();
         Ok(Arc::new(gate))
+    }
+
+    /// Changes the notice, and passes it on. Refuses clients, unless it says that the gate is open.
+    fn announce(&self, change: impl FnOnce(&mut Notice)) {
+        let mut notice = self.notice.lock();
+        change(&mut notice);
+        let gate = notice.gate();
+        if notice.lets_rollout_go_on() {
+            self.member.shut_while_waiting(&notice.text());
+        } else if gate != Gate::Ready {
+            self.member.shut(&notice.text());
+        }
+        self.failures.send_replace(notice.failures(self.member.id()));
+        self.state.send_if_modified(|state| std::mem::replace(state, gate.clone()) != gate);
+    }
+
+    fn close(&self) {
+        self.announce(|notice| *notice = Notice::starting());
+    }
+
+    fn open(&self, judged: Option<DatabaseId>) {
+        self.announce(|notice| {
+            *notice = Notice { verdict: Gate::Ready.into(), ..Notice::starting() };
+            match DatabaseName::new(&self.database).ok().zip(judged) {
+                Some((name, id)) => self.member.admit_clients_to(name, id),
+                None => self.member.admit_clients(),
+            }
+        });
     }
 
     /// Handler for clients' requests about the schema gate.
@@ -160,14 +189,15 @@ impl NodeGate {
             client: self.client.clone(),
             database: self.database.clone(),
             offline_min: OFFLINE_MIN,
+            failures: self.failures.subscribe(),
         })
     }
 
     pub(crate) fn state(&self) -> watch::Receiver<Gate> {
-        self.cluster.gate()
+        self.state.subscribe()
     }
 
-    /// Waits until the node must stop because of its gate, and returns the reason.
+    /// Waits until the settings say that the node should stop because of its gate, and returns the reason.
     pub(crate) async fn wait_failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let why = failed.wait_for(Option::is_some).await.map(|why| why.clone());
@@ -196,10 +226,10 @@ impl NodeGate {
             tokio::select! {
                 biased;
                 () = self.wait_replaced(&judged) => {}
-                () = self.pass(was_replaced, &judged) => return,
+                never = self.pass(was_replaced, &judged) => match never {},
             }
             was_replaced = true;
-            self.member.shut(&Gate::Starting.to_string());
+            self.close();
             let (node, database) = (self.member.id(), &self.database);
             tracing::warn!(node, database, "the database was replaced: checking its schema again");
         }
@@ -233,24 +263,21 @@ impl NodeGate {
         }
     }
 
-    /// Lets clients in whenever the gate is open. Returns only if the node must exit, and has then
-    /// set `failed`.
-    async fn pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
+    /// Lets clients in whenever the gate is open.
+    async fn pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) -> Infallible {
         let node = self.member.id();
         loop {
-            if let Err(error) = self.wait_open(was_replaced, judged).await {
-                tracing::error!(node, %error, "the schema gate stays closed");
-                self.failed.send_replace(Some(error.to_string()));
-                return;
+            tokio::select! {
+                biased;
+                () = self.wait_open(was_replaced, judged) => {}
+                never = self.rehearse_while_waiting() => match never {},
+                never = self.watch_awaited() => match never {},
             }
-            match DatabaseName::new(&self.database).ok().zip(judged.get()) {
-                Some((name, id)) => self.member.admit_clients_to(name, *id),
-                None => self.member.admit_clients(),
-            }
+            self.open(judged.get().copied());
             tracing::info!(node, "the schema gate is open: clients are accepted");
 
             self.wait_row_lost().await;
-            self.member.shut(&Gate::Starting.to_string());
+            self.close();
             tracing::warn!(
                 node,
                 "this node has lost its row in quire_nodes: passing the gate again"
@@ -258,11 +285,7 @@ impl NodeGate {
         }
     }
 
-    async fn wait_open(
-        &self,
-        was_replaced: bool,
-        judged: &OnceLock<DatabaseId>,
-    ) -> Result<(), Error> {
+    async fn wait_open(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
         let node = self.member.id();
         let is_listed = |now: &Leadership| now.members.iter().any(|member| member.id == node);
         loop {
@@ -272,7 +295,7 @@ impl NodeGate {
             let is_other = |now: &Leadership| now.leader.is_some() && now.leader != leader;
             tokio::select! {
                 biased;
-                passed = self.try_to_pass(was_replaced, judged) => return passed,
+                () = self.try_to_pass(was_replaced, judged) => return,
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
@@ -282,68 +305,85 @@ impl NodeGate {
         }
     }
 
-    async fn try_to_pass(
-        &self,
-        was_replaced: bool,
-        judged: &OnceLock<DatabaseId>,
-    ) -> Result<(), Error> {
+    async fn try_to_pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
         self.note_database(judged).await;
 
         // An operator may put a patch file into the data directory: SQL that the gate runs once.
         let Config { address, data_dir, .. } = self.member.config();
+        let node = self.member.id();
         let mut last_error = None;
         loop {
             // This is read first, so that a change during the check ends the pause.
             let seen = self.signal.version();
             let began = Instant::now();
-            let checked = self.cluster.ensure_schema(address, data_dir).await;
-            let is_news = checked.as_ref().err() != last_error.as_ref();
-            last_error = checked.clone().err();
-
-            let mut why = self.cluster.gate().borrow().to_string();
-            let pause = match checked {
+            let error = match self.cluster.ensure_schema(address, data_dir).await {
                 Ok(Status::Ready) => break,
-                Ok(Status::Waiting(_)) => {
+                Ok(Status::Waiting(_)) => None,
+                Err(error) => Some(error),
+            };
+            let took = began.elapsed();
+            let why = self.announce_check(error.as_ref(), was_replaced);
+            let is_news = std::mem::replace(&mut last_error, error.clone()) != error;
+
+            let pause = match &error {
+                None => {
                     self.has_started.store(true, Ordering::Relaxed);
                     RECHECK
                 }
-                Err(error) if let Some(remark) = passing_trouble(&error) => {
+                Some(error) if let Some(remark) = passing_trouble(error) => {
                     if is_news {
-                        tracing::warn!(node = self.member.id(), %error, "{remark}");
+                        tracing::warn!(node, %error, "{remark}");
                     }
                     HEARTBEAT_EVERY
                 }
-                Err(error) if !was_replaced && self.exits_for(&error).await => return Err(error),
-                Err(error) => {
-                    self.has_started.store(true, Ordering::Relaxed);
-                    why = explain(&error, was_replaced).unwrap_or(why);
-                    if is_news {
-                        let node = self.member.id();
+                Some(error) => {
+                    if self.cluster.has_update_failed() {
+                        self.tell_of_failure(&error.to_string()).await;
+                    }
+                    // A library cannot exit, so the gate goes on in either case.
+                    if !was_replaced && self.exits_for(error).await {
+                        tracing::error!(node, %error, "the schema gate stays closed");
+                        self.failed.send_replace(Some(error.to_string()));
+                    } else if is_news {
                         tracing::error!(
                             node,
                             why,
-                            "the schema gate is closed; this node still votes"
+                            "the schema gate stays closed; this node still votes"
                         );
                     }
-                    RECHECK.max(began.elapsed() * PAUSE_PER_FAILURE)
+                    self.has_started.store(true, Ordering::Relaxed);
+                    RECHECK.max(took.saturating_mul(PAUSE_PER_FAILURE))
                 }
             };
-            if self.cluster.waits_for_others() {
-                self.member.shut_while_waiting(&why);
-            } else {
-                self.member.shut(&why);
-            }
-
             tokio::time::sleep(LOOK_MIN).await;
             let _ = tokio::time::timeout(pause, self.signal.changed(seen)).await;
         }
         self.has_started.store(true, Ordering::Relaxed);
+        self.catch_up().await;
+    }
 
-        // The leader has the schema. Waits until this replica has applied it too.
+    /// Announces the result of a check that has left the gate closed, and returns its text.
+    fn announce_check(&self, error: Option<&Error>, was_replaced: bool) -> String {
+        let lasting = error.filter(|error| passing_trouble(error).is_none());
+        let verdict = Verdict {
+            gate: self.cluster.gate().borrow().clone(),
+            explanation: lasting.and_then(|error| explain(error, was_replaced)),
+            waits_for_others: self.cluster.waits_for_others(),
+            has_update_failed: self.cluster.has_update_failed(),
+        };
+        let is_waiting = matches!(verdict.gate, Gate::Waiting(_));
+        self.announce(|notice| {
+            notice.verdict = verdict;
+            notice.await_rows(if is_waiting { self.cluster.awaited() } else { Vec::new() });
+        });
+        self.notice.lock().text()
+    }
+
+    /// Waits until this replica has applied all that the leader has committed.
+    async fn catch_up(&self) {
         while self.version_here(ReadLevel::Linearizable).await.is_none() {
             tokio::time::sleep(LOOK_MIN).await;
         }
-        Ok(())
     }
 
     async fn exits_for(&self, error: &Error) -> bool {
@@ -398,7 +438,7 @@ impl NodeGate {
         loop {
             let gate = state.borrow_and_update().clone();
             if matches!(gate, Gate::Migrating(_)) {
-                self.member.shut(&gate.to_string());
+                self.announce(|notice| notice.verdict = gate.into());
             }
             // This cannot fail: `self.cluster` owns the channel's sender.
             let _ = state.changed().await;
@@ -437,91 +477,6 @@ impl NodeGate {
         const SQL: &str = "SELECT id, schema, api_extensions, pending FROM quire_nodes ORDER BY id";
         self.read_here(ReadLevel::Local, SQL).await
     }
-
-    /// Writes heartbeats and removes the rows of removed members, while this node leads.
-    async fn keep_nodes(&self) {
-        const ROWS: &str = "SELECT id, name, address FROM quire_nodes";
-        let mut every = tokio::time::interval(HEARTBEAT_EVERY);
-        every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            every.tick().await;
-            let asked = *self.cluster.gate().borrow() != Gate::Starting;
-            if !asked || self.member.leading_term().is_err() {
-                continue;
-            }
-
-            let rows = self.read_here::<(i64, String, String)>(ReadLevel::Local, ROWS).await;
-            let (alive, members) = self.alive();
-            let mut beating = Vec::new();
-            let mut is_outdated = false;
-            for (row_id, name, address) in rows.unwrap_or_default() {
-                let id = row_id.cast_unsigned();
-                if name == name_of_member(id) {
-                    is_outdated |= members.get(&id) != Some(&address);
-                    beating.extend(alive.contains(&id).then_some(row_id));
-                }
-            }
-
-            if is_outdated {
-                self.correct_nodes().await;
-            }
-            if !beating.is_empty() {
-                self.write_heartbeats(&beating).await;
-            }
-        }
-    }
-
-    /// Writes in the background, because no heartbeat is worth a client's transaction.
-    async fn write_heartbeats(&self, ids: &[i64]) {
-        let now = self.member.env().clock.unix().as_secs();
-        let ids = ids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");
-        let sql = format!(
-            "{BACKGROUND_UPDATE} quire_nodes SET heartbeat = datetime({now}, 'unixepoch') \
-             WHERE id IN ({ids})"
-        );
-
-        let database = self.client.database(&self.database).timeout(LOOK_MAX);
-        let Some(sql) = with_present_names(&database, &sql).await else { return };
-        if let Err(error) = database.execute(&sql, ()).await {
-            tracing::debug!(%error, "the heartbeats of the nodes were not written");
-        }
-    }
-
-    /// Writes like a client, because an outdated row can keep a gate closed.
-    async fn correct_nodes(&self) {
-        let removed = self
-            .cluster
-            .transaction(|mut tx| async move {
-                // Reads the members inside the closure. A retry of the transaction runs the
-                // closure again, possibly much later, and needs the current members.
-                let (_, members) = self.alive();
-                if self.member.leading_term().is_err() {
-                    return Ok(Vec::new());
-                }
-                keep_rows(&mut *tx, &members).await
-            })
-            .await;
-        for id in removed.iter().flatten() {
-            tracing::info!(node = id, "the row of a removed member was deleted from quire_nodes");
-        }
-        if let Err(error) = removed {
-            tracing::debug!(%error, "the rows of the nodes were not corrected");
-        }
-    }
-
-    /// Returns the members that answered recently, and all members with their addresses.
-    fn alive(&self) -> (BTreeSet<NodeId>, BTreeMap<NodeId, String>) {
-        let own = self.member.id();
-        let silences = self.member.core().silences();
-        let heard = |id: &NodeId| {
-            let silence = silences.get(id).copied().flatten();
-            *id == own || silence.is_some_and(|silence| silence <= SILENCE_MAX)
-        };
-        let members = self.member.leadership().members;
-        let listed = |of: &MemberInfo| (of.id, address::for_members(&of.address).to_owned());
-        let members: BTreeMap<NodeId, String> = members.iter().map(listed).collect();
-        (members.keys().copied().filter(heard).collect(), members)
-    }
 }
 
 /// In a database made by Quire 0.1, the tables' names lack the prefix `quire_`.
@@ -548,8 +503,9 @@ fn passing_trouble(error: &Error) -> Option<&'static str> {
 fn explain(error: &Error, was_replaced: bool) -> Option<String> {
     match error.root() {
         Error::UpdateEdited { update, .. } => Some(format!(
-            "Database is not ready yet: it was migrated with another text of {update}: restart \
-             this node with the build that has that text"
+            "Database is not ready yet: it was migrated with another text of {update}, or with \
+             another file of that number: restart this node with a build that has the applied \
+             update in that place, and any new one after it"
         )),
         _ if was_replaced => Some(format!(
             "the restored database does not fit: {error}; restore another backup, or restart this \
@@ -557,32 +513,6 @@ fn explain(error: &Error, was_replaced: bool) -> Option<String> {
         )),
         _ => None,
     }
-}
-
-/// Updates the rows of nodes that registered themselves: corrects addresses, and deletes the rows
-/// of removed members. Returns the ids of the removed members.
-async fn keep_rows(
-    tx: &mut dyn quire_schema::Tx,
-    members: &BTreeMap<NodeId, String>,
-) -> Result<Vec<NodeId>, Error> {
-    let mut rows = nodes::with_pending(tx).await?;
-    // A node that registers itself is named `node-ID`. The application manages all other rows.
-    rows.retain(|row| row.name == name_of_member(row.id));
-    let (rows, gone): (Vec<NodeRow>, Vec<NodeRow>) =
-        rows.into_iter().partition(|row| members.contains_key(&row.id));
-    for row in &gone {
-        nodes::remove(tx, row.id).await?;
-    }
-    let listed = |row: &NodeRow| members.get(&row.id).cloned().unwrap_or_default();
-    let moved: Vec<&NodeRow> = rows.iter().filter(|row| row.address != listed(row)).collect();
-    // Sets temporary addresses first, because two members may have swapped addresses.
-    for row in &moved {
-        nodes::update(tx, row.id, &row.name, &format!("moving:{}", row.id)).await?;
-    }
-    for row in &moved {
-        nodes::update(tx, row.id, &row.name, &listed(row)).await?;
-    }
-    Ok(gone.into_iter().map(|row| row.id).collect())
 }
 
 /// File system for the gate. It ignores the requested path and opens the node's data directory.

@@ -1,0 +1,169 @@
+//! A private copy of a database, on which the schema gate rehearses its updates.
+//!
+//! Nothing is copied in advance. A transaction reads the applied version, and keeps the pages that
+//! it changes as any transaction does: in memory, and then in files without a name. Its statements
+//! follow the rules of a migration's session.
+//!
+//! *Invariant*: the copy takes no write slot, and publishes nothing.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use super::no_rows::NoRows;
+use super::work::{Work, bytes_of};
+use crate::sqlite::{
+    Cancel, Columns, Connection, ConnectionOptions, Link, Ran, RowSink, SqlError, Surplus, Value,
+    ValueRef, View,
+};
+use quire_base::memory::{Account, Held};
+use quire_base::{Executor, Permission};
+use quire_client::Rows;
+use quire_schema::{Answer, Database, DatabaseError, DatabaseErrorKind, FIRE_ACTIONS, Pieces, Tx};
+use quire_store::pages::Store;
+
+pub(crate) struct PrivateCopy {
+    pub store: Arc<Store>,
+    /// The copy has its own view.
+    pub options: ConnectionOptions,
+    pub account: Arc<Account>,
+    pub executor: Executor,
+}
+
+impl Database for PrivateCopy {
+    fn ping(&self) -> Answer<'_, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    fn begin(&self) -> Answer<'_, Box<dyn Tx>> {
+        let options = ConnectionOptions { view: View::Copy, shared: false, ..self.options.clone() };
+        let (store, account, executor) = (self.store.clone(), self.account.clone(), self.executor);
+        Box::pin(async move {
+            let opened = executor.blocking(move || Connection::open(store, &options)).await;
+            let connection = Box::new(opened.ok_or_else(ended)?.map_err(classify)?);
+            connection.lend(&account, Permission::Admin);
+            connection.link().allow_write(true);
+            let mut transaction = Transaction {
+                link: connection.link().clone(),
+                connection: Some(connection),
+                account,
+                executor,
+                cancel: Cancel::default(),
+                is_next_chosen: false,
+            };
+            transaction.execute("BEGIN IMMEDIATE", Vec::new()).await?;
+            Ok(Box::new(transaction) as Box<dyn Tx>)
+        })
+    }
+
+    fn copy(&self) -> Answer<'_, Box<dyn Pieces>> {
+        Box::pin(std::future::ready(Err(DatabaseError::refused("a private copy has no backup"))))
+    }
+}
+
+struct Transaction {
+    /// `None` while a statement runs.
+    connection: Option<Box<Connection>>,
+    link: Arc<Link>,
+    account: Arc<Account>,
+    executor: Executor,
+    cancel: Cancel,
+    /// Set if the next statement must fire the actions of foreign keys.
+    is_next_chosen: bool,
+}
+
+impl Transaction {
+    async fn run<S: RowSink + Send + 'static>(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        sink: S,
+    ) -> Result<(Ran, S), DatabaseError> {
+        let mut work = Work::new(sql, params, Surplus::Refused, None, &self.cancel, sink);
+        work.keys.is_migration = true;
+        work.keys.are_chosen = std::mem::replace(&mut self.is_next_chosen, sql == FIRE_ACTIONS);
+
+        let connection = self.connection.take().ok_or_else(ended)?;
+        let write = move || (work.write(&connection).result, work.sink, connection);
+        let (ran, sink, connection) = self.executor.blocking(write).await.ok_or_else(ended)?;
+        self.connection = Some(connection);
+        Ok((ran.map_err(classify)?, sink))
+    }
+}
+
+impl Drop for Transaction {
+    fn drop(&mut self) {
+        self.link.allow_write(false);
+        self.cancel.cancel();
+        // Freeing a large transaction takes too long for a thread that serves sockets.
+        if let (Some(connection), Executor::Threads) = (self.connection.take(), self.executor)
+            && let Ok(runtime) = tokio::runtime::Handle::try_current()
+        {
+            runtime.spawn_blocking(move || drop(connection));
+        }
+    }
+}
+
+impl Tx for Transaction {
+    fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
+        Box::pin(async move {
+            let (ran, _) = self.run(sql, params, NoRows::of(sql)).await?;
+            Ok(ran.changes)
+        })
+    }
+
+    fn query<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, Rows> {
+        Box::pin(async move {
+            let held = self.account.hold_nothing();
+            let sink = Collected { columns: Vec::new(), rows: Vec::new(), held };
+            let (_, Collected { columns, rows, .. }) = self.run(sql, params, sink).await?;
+            Ok(Rows::new(columns, rows))
+        })
+    }
+
+    /// SQLite checks the deferred foreign keys only here.
+    fn commit(mut self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(async move { self.execute("COMMIT", Vec::new()).await.map(drop) })
+    }
+
+    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+}
+
+struct Collected {
+    columns: Vec<String>,
+    rows: Vec<Vec<Value>>,
+    held: Held,
+}
+
+impl RowSink for Collected {
+    fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
+        self.columns = columns.names().map(str::to_owned).collect();
+        Ok(())
+    }
+
+    fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
+        let row = Vec::from_iter(values.iter().map(|value| value.stored().to_value()));
+        let bytes = size_of_val(&row) + size_of_val(row.as_slice()) + bytes_of(&row);
+        let charged = self.held.resize(self.held.bytes() + bytes as u64);
+        charged.map_err(|full| SqlError::new(ffi::SQLITE_NOMEM, &full.to_string()))?;
+        self.rows.push(row);
+        Ok(())
+    }
+}
+
+fn ended() -> DatabaseError {
+    DatabaseError::new(DatabaseErrorKind::Lost, "the private copy is gone")
+}
+
+/// An error of the copy's storage or time is transient: the real migration may not have it. But that
+/// has no more memory.
+fn classify(error: SqlError) -> DatabaseError {
+    use ffi::{SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR};
+    let of_copy = [SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR];
+    match error.cause.is_some() || of_copy.contains(&error.primary()) {
+        true => DatabaseError::new(DatabaseErrorKind::Lost, error.message),
+        false => DatabaseError::refused(error.message),
+    }
+}

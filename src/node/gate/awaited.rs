@@ -1,0 +1,74 @@
+//! What a waiting gate learns about the members that it waits for.
+//!
+//! A failed update changes nothing in the database, not even its node's level. So that node tells the
+//! others, which would otherwise say that it lacks the update.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::join_all;
+
+use super::notice::{Awaited, Notice};
+use super::{NodeGate, TELL_MAX};
+use crate::raft::messages::Question;
+use quire_base::NodeId;
+use quire_schema::nodes::{NodeRow, name_of_member};
+
+const ASK_EVERY: Duration = Duration::from_secs(1);
+
+const ERROR_BYTES_MAX: usize = 2000;
+
+impl Notice {
+    /// Keeps what is known about those of `rows` that were awaited before.
+    pub(super) fn await_rows(&mut self, rows: Vec<NodeRow>) {
+        let awaited = |NodeRow { id, name, address, .. }| {
+            let member = (name == name_of_member(id)).then_some(id);
+            let is_silent = self.awaited.iter().any(|it| it.member == member && it.is_silent);
+            Awaited { member, name, address, is_silent }
+        };
+        self.awaited = rows.into_iter().map(awaited).collect();
+        self.failed_elsewhere.retain(|id, _| self.awaited.iter().any(|it| it.member == Some(*id)));
+    }
+}
+
+impl NodeGate {
+    pub(super) async fn watch_awaited(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(ASK_EVERY).await;
+            let ids = Vec::from_iter(self.notice.lock().awaited.iter().filter_map(|it| it.member));
+            for (id, said) in join_all(ids.into_iter().map(|id| self.member.describe(id))).await {
+                self.announce(|notice| {
+                    for awaited in notice.awaited.iter_mut().filter(|it| it.member == Some(id)) {
+                        awaited.is_silent = said.is_none();
+                    }
+                    // It runs its old build again.
+                    if said.is_some_and(|said| said.lets_in) {
+                        notice.failed_elsewhere.remove(&id);
+                    }
+                });
+            }
+        }
+    }
+
+    /// Tells the other members that the update has failed here.
+    pub(super) async fn tell_of_failure(&self, error: &str) {
+        let error = Bytes::from(error[..error.floor_char_boundary(ERROR_BYTES_MAX)].to_owned());
+        let (network, members) = (self.member.network(), self.member.leadership().members);
+        let others = members.iter().filter(|member| member.id != self.member.id());
+        // A member that misses this still names the member that it waits for.
+        let told = others.map(|to| {
+            network.call(to.id, &to.address, Question::UpdateFailed, error.clone(), TELL_MAX)
+        });
+        join_all(told).await;
+    }
+
+    /// Answers [`Question::UpdateFailed`].
+    pub(crate) fn note_failure_of(&self, member: NodeId, error: &[u8]) {
+        self.announce(|notice| {
+            if notice.awaited.iter().any(|it| it.member == Some(member)) {
+                notice.failed_elsewhere.insert(member, String::from_utf8_lossy(error).into_owned());
+            }
+        });
+    }
+}

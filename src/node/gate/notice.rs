@@ -1,0 +1,173 @@
+//! What a node says about its closed gate: to clients, to probes, and to the program around it.
+//!
+//! *Invariant*: this module does no I/O. The rollout's probe passes only while the gate waits for
+//! others, and no rehearsal is due, running or failed.
+
+use std::collections::BTreeMap;
+
+use quire_base::NodeId;
+use quire_schema::Gate;
+
+/// Start of the text of every failure.
+const NOT_READY: &str = "Database is not ready yet";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Rehearsal {
+    /// It begins when the gate waits.
+    #[default]
+    Unfinished,
+    /// It has passed, or it is turned off.
+    Passed,
+    /// An update has failed with this error.
+    Failed(String),
+    /// It has ended for this reason, which says nothing about the updates.
+    GivenUp(String),
+}
+
+/// A node that the gate waits for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Awaited {
+    /// `None` for an instance of an application, which is no member.
+    pub member: Option<NodeId>,
+    pub name: String,
+    pub address: String,
+    pub is_silent: bool,
+}
+
+/// The result of the gate's last check.
+#[derive(Clone)]
+pub(super) struct Verdict {
+    pub gate: Gate,
+    /// Replaces the text of `gate`.
+    pub explanation: Option<String>,
+    pub waits_for_others: bool,
+    pub has_update_failed: bool,
+}
+
+impl From<Gate> for Verdict {
+    fn from(gate: Gate) -> Verdict {
+        Verdict { gate, explanation: None, waits_for_others: false, has_update_failed: false }
+    }
+}
+
+pub(super) struct Notice {
+    pub verdict: Verdict,
+    pub rehearsal: Rehearsal,
+    pub awaited: Vec<Awaited>,
+    /// The error of each awaited member on which the update has failed.
+    pub failed_elsewhere: BTreeMap<NodeId, String>,
+}
+
+impl Notice {
+    pub(super) fn starting() -> Notice {
+        Notice {
+            verdict: Gate::Starting.into(),
+            rehearsal: Rehearsal::Unfinished,
+            awaited: Vec::new(),
+            failed_elsewhere: BTreeMap::new(),
+        }
+    }
+
+    fn is_waiting(&self) -> bool {
+        matches!(self.verdict.gate, Gate::Waiting(_))
+    }
+
+    /// Returns the state for the program around the node.
+    pub(super) fn gate(&self) -> Gate {
+        self.failure_while_waiting().map_or_else(|| self.verdict.gate.clone(), Gate::Failed)
+    }
+
+    fn failure_while_waiting(&self) -> Option<String> {
+        match (self.failed_elsewhere.first_key_value(), &self.rehearsal) {
+            _ if !self.is_waiting() => None,
+            (Some((id, error)), _) => {
+                Some(format!("the update has failed on member {id}: {error}"))
+            }
+            (None, Rehearsal::Failed(error)) => Some(format!(
+                "the update has failed in its rehearsal on this node's data: {error}; repair the \
+                 data, or take this build back"
+            )),
+            (None, _) => None,
+        }
+    }
+
+    /// Returns the reason for which clients are refused.
+    pub(super) fn text(&self) -> String {
+        let Verdict { gate, explanation, .. } = &self.verdict;
+        if let Some(failure) = self.failure_while_waiting() {
+            return format!("{NOT_READY}: {failure}");
+        }
+        if !self.is_waiting() {
+            return explanation.clone().unwrap_or_else(|| gate.to_string());
+        }
+
+        let awaited = Vec::from_iter(self.awaited.iter().map(Awaited::to_string)).join(", ");
+        match &self.rehearsal {
+            Rehearsal::Unfinished => format!("{gate}: {awaited}; this node rehearses the update"),
+            Rehearsal::GivenUp(why) => {
+                format!("{gate}: {awaited}; this node could not rehearse the update: {why}")
+            }
+            Rehearsal::Passed | Rehearsal::Failed(_) => format!("{gate}: {awaited}"),
+        }
+    }
+
+    pub(super) fn lets_rollout_go_on(&self) -> bool {
+        let is_rehearsed = matches!(self.rehearsal, Rehearsal::Passed | Rehearsal::GivenUp(_));
+        self.verdict.waits_for_others && (is_rehearsed || !self.is_waiting())
+    }
+
+    /// Returns the error of each member on which the update has failed. `own` is this member.
+    pub(super) fn failures(&self, own: NodeId) -> BTreeMap<NodeId, String> {
+        let mut all = BTreeMap::new();
+        match (&self.verdict.gate, &self.rehearsal) {
+            (Gate::Failed(error), _) if self.verdict.has_update_failed => {
+                all.insert(own, error.clone());
+            }
+            (Gate::Waiting(_), rehearsal) => {
+                all.clone_from(&self.failed_elsewhere);
+                if let Rehearsal::Failed(error) = rehearsal {
+                    all.insert(own, format!("in a rehearsal: {error}"));
+                }
+            }
+            _ => {}
+        }
+        all
+    }
+}
+
+impl std::fmt::Display for Awaited {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Awaited { member, name, address, is_silent } = self;
+        match member {
+            None => write!(f, "the instance {name} ({address})"),
+            Some(id) if !is_silent => write!(f, "member {id} ({address})"),
+            Some(id) => write!(
+                f,
+                "member {id} ({address}, which does not answer: if it is gone for good, run `quire \
+                 cluster remove {id}`)"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_finished_rehearsal_lets_a_rollout_go_on() {
+        let mut notice = Notice::starting();
+        notice.verdict = Verdict { waits_for_others: true, ..Gate::Waiting(1).into() };
+        for (rehearsal, goes_on, has_failed) in [
+            (Rehearsal::Unfinished, false, false),
+            (Rehearsal::Passed, true, false),
+            (Rehearsal::GivenUp("no room".into()), true, false),
+            (Rehearsal::Failed("UNIQUE".into()), false, true),
+        ] {
+            notice.rehearsal = rehearsal;
+            assert_eq!(notice.lets_rollout_go_on(), goes_on, "{}", notice.text());
+            assert_eq!(matches!(notice.gate(), Gate::Failed(_)), has_failed);
+            assert_eq!(notice.failures(7).contains_key(&7), has_failed);
+        }
+    }
+}
