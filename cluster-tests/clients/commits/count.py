@@ -29,11 +29,11 @@ import itertools
 import os
 import queue
 import re
-import struct
 import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 
 import quire
@@ -50,8 +50,6 @@ INSERT INTO stock VALUES(1);
 QUERY = "SELECT n FROM counter"
 INSERT = "INSERT INTO payment(number, stock) VALUES({}, (SELECT n FROM stock))"
 TIMEOUTS = '[timeouts]\nbusy = "400ms"\nidle_writer = "300ms"\n'
-# Hello with the flag that exempts the open transaction from `idle_writer`.
-EXEMPT = quire.wire.HEADER.pack(2, 128, 0, 0) + struct.pack("<QQ", quire.wire.VERSION, 2)
 # Texts of an error that tell a user to run the transaction again.
 SAYS_FAILED = re.compile(
     "was rolled back|database is locked|constraint failed|TRANSACTION_LOST|STREAM_EXPIRED"
@@ -133,8 +131,13 @@ class Faults:
 
     def busy(self, request: Request) -> None:
         self._other.execute("BEGIN IMMEDIATE")
-        self._other._session._link.call(EXEMPT)
-        request.deliver()
+        with ThreadPoolExecutor(1) as pool:
+            delivery = pool.submit(request.deliver)
+            # The node ends an idle holder, but not one that works. A stalled machine looks idle.
+            with contextlib.suppress(quire.OperationalError):
+                while not delivery.done():
+                    self._other.execute("SELECT n FROM stock").fetchall()
+            delivery.result()
         self._other.execute("ROLLBACK")
 
     def lost_answer(self, request: Request) -> None:
