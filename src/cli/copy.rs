@@ -77,14 +77,17 @@ impl NewCopy for Filling {
             requests: Arc::default(),
         };
         let account = Memory::new(limits::CLIENTS_MEMORY_BYTES_MAX).open_account();
-        Ok(Box::new(PrivateCopy { store, options, account, executor: Executor::Threads }))
+        let executor = Executor::Threads;
+        Ok(Box::new(PrivateCopy { store, options, room_bytes: u64::MAX, account, executor }))
     }
 }
 
 /// Applies a delta that adds `pages`, as a follower would.
 fn append_pages(store: &Store, pages: &[u8]) -> Result<()> {
     let before = store.applied();
-    let (mut page_count, mut digest, mut encoded) = (before.page_count, before.digest, Vec::new());
+    let mut page_count = before.page_count;
+    let mut digest = before.digest;
+    let mut encoded = Vec::new();
     for page in pages.chunks(store.page_size()) {
         page_count += 1;
         digest ^= page_hash(page_count, page);

@@ -306,8 +306,8 @@ impl Session {
         self.state_lost && self.member.catalog().by_name(self.database.name()).is_some()
     }
 
-    /// Removes the time limits of the open transaction, and lets other writers wait for it. Returns true if a transaction is open, and
-    /// the client may migrate the schema.
+    /// Removes the time limits of the open transaction, and lets other writers wait for it. Returns
+    /// true if a transaction is open, and the client may migrate the schema.
     pub(crate) fn exempt_transaction(&mut self) -> bool {
         self.is_exempt = self.in_transaction() && self.permission >= Permission::Schema;
         if let Some(slot) = self.own_slot().filter(|_| self.is_exempt) {

@@ -618,6 +618,9 @@ impl Connection {
         {
             error.message = exhausted.to_string();
         }
+        if self.link.take_too_large() && error.primary() == ffi::SQLITE_FULL {
+            error.message = format!("{error}: {}", quire_base::phrases::TOO_LARGE);
+        }
 
         if let Some(cause @ (PagesError::Refused(_) | PagesError::SnapshotTooOld)) =
             error.cause.as_deref()

@@ -6,6 +6,7 @@
 //! *Invariant*: each version that a connection reads or creates is recorded in the link before
 //! SQLite answers from that version, also if SQLite uses only its cached schema.
 
+use std::ffi::c_int;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -77,6 +78,8 @@ pub struct Link {
     /// Set while the file takes its snapshot from the notes, and leaves it there.
     moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
+    /// Set when a transaction has passed that limit, until its error is made.
+    is_too_large: AtomicBool,
     notes: Mutex<LinkNotes>,
     /// Copy of the epoch of `notes.held`, or 0. Each statement checks this copy without a lock.
     held_epoch: AtomicU64,
@@ -101,6 +104,7 @@ impl Link {
             reads_applied: AtomicBool::new(false),
             moves_snapshot: AtomicBool::new(false),
             transaction_bytes_max,
+            is_too_large: AtomicBool::new(false),
             notes: Mutex::default(),
             held_epoch: AtomicU64::new(0),
             holds: AtomicBool::new(false),
@@ -129,8 +133,17 @@ impl Link {
         self.store.page_size()
     }
 
-    pub fn transaction_bytes_max(&self) -> u64 {
-        self.transaction_bytes_max
+    /// Fails with SQLite's code if a transaction may not change this many bytes.
+    pub(super) fn check_size(&self, bytes: u64) -> Result<(), c_int> {
+        if bytes > self.transaction_bytes_max {
+            self.is_too_large.store(true, Ordering::Relaxed);
+            return Err(rusqlite::ffi::SQLITE_FULL);
+        }
+        Ok(())
+    }
+
+    pub(super) fn take_too_large(&self) -> bool {
+        self.is_too_large.swap(false, Ordering::Relaxed)
     }
 
     /// True while the connection holds the write slot, or its private copy is still wanted.

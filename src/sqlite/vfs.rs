@@ -257,15 +257,11 @@ impl MainFile {
         }
         self.thaw();
         self.link.loaded.note_written(page);
-        let bytes_max = self.link.transaction_bytes_max();
         let written = self.written()?;
         let kept = written.write(page, data);
         let bytes = written.bytes();
         kept.map_err(|error| self.fail(error.into()))?;
-        if bytes > bytes_max {
-            return Err(ffi::SQLITE_FULL);
-        }
-        Ok(())
+        self.link.check_size(bytes)
     }
 
     fn written(&mut self) -> Result<&mut Freeze, c_int> {

@@ -21,7 +21,9 @@ fn owners(path: &Path) -> Option<String> {
     let path = std::path::absolute(path).ok()?;
     let (obstacle, about) = path.ancestors().find_map(|it| Some((it, it.metadata().ok()?)))?;
     let user = rustix::process::geteuid().as_raw();
-    let (obstacle, owner, mode) = (obstacle.display(), about.uid(), about.mode() & 0o7777);
+    let obstacle = obstacle.display();
+    let owner = about.uid();
+    let mode = about.mode() & 0o7777;
     Some(format!(
         ": this process runs as user {user}, and {obstacle} belongs to user {owner}, with mode {mode:04o}"
     ))
@@ -39,7 +41,8 @@ mod tests {
         std::fs::set_permissions(&dir, std::fs::Permissions::from_mode(0o750)).unwrap();
         let explained = |kind| explain(dir.path().join("a/b"))(io::Error::new(kind, "no"));
 
-        let (user, shown) = (rustix::process::geteuid().as_raw(), dir.path().display());
+        let user = rustix::process::geteuid().as_raw();
+        let shown = dir.path().display();
         let denial = explained(io::ErrorKind::PermissionDenied);
         let expected = format!(
             "no: this process runs as user {user}, and {shown} belongs to user {user}, with mode 0750"

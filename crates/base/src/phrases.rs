@@ -26,6 +26,12 @@ pub const WAITED_TOO_LONG: &str = "other sessions waited too long for it";
 /// Part of the error of a statement that has reached `limits.memory`, and of its transaction's end.
 pub const OUT_OF_MEMORY: &str = "out of memory: clients share limits.memory";
 
+/// Ends the error of a statement that has run for too long.
+pub const TOO_SLOW: &str = "(timeouts.statement)";
+
+/// Ends the error of a statement whose transaction has changed too many pages.
+pub const TOO_LARGE: &str = "the transaction changes more than limits.transaction_bytes";
+
 /// Ends the error of a statement after its transaction has ended.
 pub const ADVICE_ROLLBACK: &str = ": send ROLLBACK first";
 
@@ -52,6 +58,12 @@ pub const ADVICE_NO_CHECK: &str = ", or use --no-check";
 
 /// Begins the error of a schedule's run that has made all of its backups.
 pub const NOT_REMOVED: &str = "old backups cannot be removed";
+
+/// True for the error of a statement that has reached a limit of the node's settings. It would reach
+/// that limit again.
+pub fn names_limit(message: &str) -> bool {
+    [OUT_OF_MEMORY, TOO_SLOW, TOO_LARGE].iter().any(|limit| message.contains(limit))
+}
 
 /// Returns the message for the failed statement of a batch. The first one has the number 1.
 pub fn in_batch(number: u32, why: impl std::fmt::Display) -> String {

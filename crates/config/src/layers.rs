@@ -11,7 +11,8 @@ use serde::Deserialize;
 use strsim::levenshtein;
 use toml::{Table, Value};
 
-use super::{Config, ConfigError, IDLE_WRITER_TOO_LONG};
+use super::checks::IDLE_WRITER_TOO_LONG;
+use super::{Config, ConfigError};
 use crate::variables::{DATA_DIR, IN_CONTAINER, VOLUME, key_of, parse_bool};
 
 /// Value for one configuration key. Callers make it from a flag, and it then overrides the

@@ -59,10 +59,8 @@ impl From<DriverError> for DatabaseError {
         const ABORT: u64 = 4;
         let kind = match (&error, error.fate()) {
             (DriverError::NoLeader { .. }, _) => DatabaseErrorKind::NoLeader,
-            // The node reports this as a lost transaction, but the next would need as much memory.
-            (_, Fate::RetryElsewhere) if error.to_string().contains(phrases::OUT_OF_MEMORY) => {
-                DatabaseErrorKind::Refused
-            }
+            // These look like a lost transaction or a full disk, but the next try would end alike.
+            _ if phrases::names_limit(&error.to_string()) => DatabaseErrorKind::Refused,
             // A retry may succeed after a lock conflict, a full disk, an I/O error, a damaged copy
             // of the database, or an aborted statement. SQLite's other errors are final.
             (DriverError::Sqlite { code, .. }, _) => match code & 0xFF {

@@ -17,7 +17,7 @@ use crate::sqlite::{
     ValueRef, View,
 };
 use quire_base::memory::{Account, Held};
-use quire_base::{Executor, Permission};
+use quire_base::{Executor, Permission, phrases};
 use quire_client::Rows;
 use quire_schema::{Answer, Database, DatabaseError, DatabaseErrorKind, FIRE_ACTIONS, Pieces, Tx};
 use quire_store::pages::Store;
@@ -26,6 +26,8 @@ pub(crate) struct PrivateCopy {
     pub store: Arc<Store>,
     /// The copy has its own view.
     pub options: ConnectionOptions,
+    /// Room for the pages that a transaction changes. An update that needs more may still be good.
+    pub room_bytes: u64,
     pub account: Arc<Account>,
     pub executor: Executor,
 }
@@ -36,7 +38,13 @@ impl Database for PrivateCopy {
     }
 
     fn begin(&self) -> Answer<'_, Box<dyn Tx>> {
-        let options = ConnectionOptions { view: View::Copy, shared: false, ..self.options.clone() };
+        let is_cramped = self.room_bytes < self.options.transaction_bytes_max;
+        let options = ConnectionOptions {
+            view: View::Copy,
+            shared: false,
+            transaction_bytes_max: self.options.transaction_bytes_max.min(self.room_bytes),
+            ..self.options.clone()
+        };
         let (store, account, executor) = (self.store.clone(), self.account.clone(), self.executor);
         Box::pin(async move {
             let opened = executor.blocking(move || Connection::open(store, &options)).await;
@@ -49,6 +57,7 @@ impl Database for PrivateCopy {
                 account,
                 executor,
                 cancel: Cancel::default(),
+                is_cramped,
                 is_next_chosen: false,
             };
             transaction.execute("BEGIN IMMEDIATE", Vec::new()).await?;
@@ -68,6 +77,8 @@ struct Transaction {
     account: Arc<Account>,
     executor: Executor,
     cancel: Cancel,
+    /// Set if the copy has less room than a transaction may change.
+    is_cramped: bool,
     /// Set if the next statement must fire the actions of foreign keys.
     is_next_chosen: bool,
 }
@@ -87,7 +98,13 @@ impl Transaction {
         let write = move || (work.write(&connection).result, work.sink, connection);
         let (ran, sink, connection) = self.executor.blocking(write).await.ok_or_else(ended)?;
         self.connection = Some(connection);
-        Ok((ran.map_err(classify)?, sink))
+        match ran {
+            Ok(ran) => Ok((ran, sink)),
+            Err(error) if self.is_cramped && error.message.contains(phrases::TOO_LARGE) => Err(
+                DatabaseError::new(DatabaseErrorKind::Lost, "the private copy has no more room"),
+            ),
+            Err(error) => Err(classify(error)),
+        }
     }
 }
 
@@ -157,13 +174,14 @@ fn ended() -> DatabaseError {
     DatabaseError::new(DatabaseErrorKind::Lost, "the private copy is gone")
 }
 
-/// An error of the copy's storage or time is transient: the real migration may not have it. But that
-/// has no more memory.
+/// An error of the copy's storage is transient: the real migration may not have it. But that has
+/// the same limits.
 fn classify(error: SqlError) -> DatabaseError {
     use ffi::{SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR};
     let of_copy = [SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR];
-    match error.cause.is_some() || of_copy.contains(&error.primary()) {
-        true => DatabaseError::new(DatabaseErrorKind::Lost, error.message),
-        false => DatabaseError::refused(error.message),
+    let is_of_copy = error.cause.is_some() || of_copy.contains(&error.primary());
+    if is_of_copy && !phrases::names_limit(&error.message) {
+        return DatabaseError::new(DatabaseErrorKind::Lost, error.message);
     }
+    DatabaseError::refused(error.message)
 }

@@ -101,21 +101,21 @@ impl NodeGate {
 
     fn private_copy(&self, store: Arc<Store>, bytes_max: u64) -> PrivateCopy {
         let (config, env) = (self.member.config(), self.member.env());
-        let (pages, account) =
-            (self.member.catalog().spill_space(), self.member.memory().open_account());
+        let pages = self.member.catalog().spill_space();
+        let account = self.member.memory().open_account();
         let time_limit = |max| TimeLimit { clock: env.clock.clone(), max };
         // Writers share the node's limit for pages in files.
-        let pages_max = bytes_max.min(pages.bytes_max() / 2);
+        let room_bytes = bytes_max.min(pages.bytes_max() / 2);
         let options = ConnectionOptions {
             view: View::Copy,
             shared: false,
-            transaction_bytes_max: config.limits.transaction_bytes.min(pages_max),
+            transaction_bytes_max: config.limits.transaction_bytes,
             cache_kib: limits::CACHE_KIB.min(account.cache_kib_max()),
             space: TempSpace::beside(pages, self.disk.clone(), bytes_max),
             time_limit: config.timeouts.statement.map(time_limit),
             requests: Arc::default(),
         };
-        PrivateCopy { store, options, account, executor: env.executor }
+        PrivateCopy { store, options, room_bytes, account, executor: env.executor }
     }
 
     /// Returns the free bytes beyond the node's reserve.

@@ -115,6 +115,6 @@ pub(super) fn timed_out(error: SqlError, max: Duration) -> SqlError {
         return error;
     }
     let message =
-        format!("the statement was interrupted: it ran longer than {max:?} (timeouts.statement)");
+        format!("the statement was interrupted: it ran longer than {max:?} {}", phrases::TOO_SLOW);
     SqlError { message, ..error }
 }

@@ -320,9 +320,10 @@ fn table(lines: &[LevelLine]) -> String {
     for line in lines {
         let unasked = if line.name == name_of_member(line.id) { "does not answer" } else { "" };
         // The last column has the error of a failed update.
-        let status = match line.status == nodes::FAILED && line.gate.is_some() {
-            true => line.status.clone(),
-            false => format!("{}: {}", line.status, line.message),
+        let status = if line.status == nodes::FAILED && line.gate.is_some() {
+            line.status.clone()
+        } else {
+            format!("{}: {}", line.status, line.message)
         };
         table.add_row([
             one_line(&line.name),

@@ -194,7 +194,8 @@ pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
 }
 
 fn read_extensions_at(file: &Location) -> Result<Extensions, Error> {
-    let (mut extensions, path) = (Extensions::new(), file.path());
+    let path = file.path();
+    let mut extensions = Extensions::new();
     let text = match file.read_lines() {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),

@@ -137,13 +137,10 @@ async fn a_rehearsal_without_room_gives_up() -> Result<()> {
     writer.finish(&fleet.database()?).await
 }
 
-/// An update needs more memory than a connection gets. Its migration would fail too, and does.
-#[tokio::test(flavor = "multi_thread")]
-async fn an_update_beyond_the_memory_limit_has_failed() -> Result<()> {
-    let options =
-        Options::new(3).set("limits.memory", "32 MiB").set("schema.when_gate_fails", "wait");
+/// An update reaches a limit of the settings. Its migration would fail too, and does.
+async fn fails_at_limit(setting: &str, value: &str, sql: &str) -> Result<()> {
+    let options = Options::new(3).set(setting, value).set("schema.when_gate_fails", "wait");
     let mut fleet = Fleet::old_with(options).await?;
-    let sql = "CREATE TABLE big AS SELECT length(hex(randomblob(12000000)));";
     let hungry = build(&fleet, ("0001_hungry.sql", sql))?;
     fleet.upgrade(3, &hungry)?;
     fleet.wait_says(3, "the update has failed in its rehearsal").await?;
@@ -151,9 +148,28 @@ async fn an_update_beyond_the_memory_limit_has_failed() -> Result<()> {
     for id in [2, 1] {
         fleet.upgrade(id, &hungry)?;
     }
-    fleet.wait_says(3, "out of memory").await?;
+    fleet.wait_says(3, setting).await?;
     let has_failed = async || Ok(fleet.last_life(1).contains("gate stays closed").then_some(()));
     wait_for("the migration to fail for good", has_failed).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_beyond_the_memory_limit_has_failed() -> Result<()> {
+    let sql = "CREATE TABLE big AS SELECT length(hex(randomblob(12000000)));";
+    fails_at_limit("limits.memory", "32 MiB", sql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_beyond_the_size_of_a_transaction_has_failed() -> Result<()> {
+    let sql = "CREATE TABLE big AS SELECT randomblob(4000000);";
+    fails_at_limit("limits.transaction_bytes", "2 MiB", sql).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_beyond_the_time_of_a_statement_has_failed() -> Result<()> {
+    let sql = "CREATE TABLE big AS WITH RECURSIVE c(i) AS (VALUES(1) UNION ALL SELECT i FROM c) \
+               SELECT count(*) FROM c;";
+    fails_at_limit("timeouts.statement", "1s", sql).await
 }
 
 /// An update rewrites 2 GB on a node whose memory is that of a container with 256 MiB.

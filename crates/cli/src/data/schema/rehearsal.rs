@@ -100,7 +100,9 @@ pub(super) async fn run(
     for (update, took) in &rehearsed.updates {
         say(format_args!("{update}: {:.2} s", took.as_secs_f64()));
     }
-    let (dir, size, took) = (dir.display(), ByteSize(bytes), rehearsed.took().as_secs_f64());
+    let dir = dir.display();
+    let size = ByteSize(bytes);
+    let took = rehearsed.took().as_secs_f64();
     match rehearsed.updates.len() {
         0 => say(format_args!("{dir}: ok: {name} has all updates")),
         count => say(format_args!(
