@@ -270,7 +270,7 @@ func (p *proxy) takeFault(request []byte) (next fault, found bool) {
 	return next, found
 }
 
-// forward passes one request and one answer at a time. So results must fit into one frame.
+// forward passes one request and its whole answer at a time. So results must have an end.
 func (p *proxy) forward(client net.Conn) {
 	defer client.Close()
 	leader, err := (&connector{addresses: addresses}).searchLeader(context.Background())
@@ -286,7 +286,7 @@ func (p *proxy) forward(client net.Conn) {
 		var answer []byte
 		if !cut || fault.executed {
 			leader.Write(request)
-			answer = readRawFrame(leader)
+			answer = readRawAnswer(leader)
 		}
 		if fault.then != nil {
 			fault.then()
@@ -299,6 +299,17 @@ func (p *proxy) forward(client net.Conn) {
 		}
 		client.Write(answer)
 	}
+}
+
+// readRawAnswer returns all frames of an answer, or nil after an error.
+func readRawAnswer(from io.Reader) (answer []byte) {
+	for raw := readRawFrame(from); raw != nil; raw = readRawFrame(from) {
+		answer = append(answer, raw...)
+		if last := (&frame{kind: raw[4], body: raw[wordBytes:]}); !last.hasSuccessor() {
+			return answer
+		}
+	}
+	return nil
 }
 
 // readRawFrame returns nil after an error.

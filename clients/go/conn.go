@@ -166,9 +166,7 @@ func (c *conn) runStatement(ctx context.Context, s boundStatement) (frames []*fr
 	r := request{frame: s.frame, writes: s.effect == effectWrite || s.effect == effectWriteWithoutID}
 	r.counters = s.counters
 	if c.tx == nil && s.effect == effectWrite {
-		if r.id, err = newRequestID(); err != nil {
-			return nil, err
-		}
+		return c.sendWrite(ctx, s.statement, r)
 	}
 	if c.tx != nil {
 		frames, err = c.tx.send(ctx, r)

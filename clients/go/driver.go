@@ -91,6 +91,7 @@ func newConnector(dsn string) (*connector, error) {
 		addresses: strings.Split(location[:slash], ","),
 		database:  location[slash+1:],
 		timeout:   defaultTimeout,
+		pragmas:   map[string]string{},
 	}
 	for _, address := range c.addresses {
 		if _, port, _ := net.SplitHostPort(address); port == "" && networkOf(address) == "tcp" {
@@ -101,7 +102,8 @@ func newConnector(dsn string) (*connector, error) {
 		if setting != "" && !c.applySetting(setting) {
 			return nil, fmt.Errorf("quire: the setting %q is invalid: use read (linearizable, "+
 				"lease, local), timeout (5s, 500ms), create and foreign_keys (true, false), "+
-				"times (utc, offset), or a path in ca_file, cert_file, key_file or token_file", setting)
+				"times (utc, offset), or a path in ca_file, cert_file, key_file or token_file; "+
+				"the driver's README lists the settings of mattn/go-sqlite3 that work too", setting)
 		}
 	}
 	var err error
@@ -128,7 +130,11 @@ type connector struct {
 	dialTime   atomic.Int64  // That of the last socket.
 	cluster    atomic.Uint64 // The clusterID that the last vote has chosen.
 
-	foreignKeys  string // Value for the PRAGMA, or empty.
+	pragmas    map[string]string // First statement of each connection, for each setting.
+	readOnly   bool              // All transactions are read-only.
+	defersLock bool              // A transaction takes the write lock at its first write.
+	location   *time.Location    // Zone of the times that are read. May be nil.
+
 	times        timeForm
 	timesChecked atomic.Pointer[time.Time] // When no column of times was found to hold offsets.
 
@@ -147,7 +153,7 @@ func (c *connector) applySetting(setting string) (valid bool) {
 		flags, valid = map[string]uint64{"true": 0, "false": helloNoCreate}[value]
 		c.helloFlags.Store(flags)
 	case "foreign_keys":
-		c.foreignKeys, valid = value, value == "true" || value == "false"
+		valid = c.setSwitch("foreign_keys", value)
 	case "times":
 		c.times, valid = map[string]timeForm{"utc": timesUTC, "offset": timesOffset}[value]
 	case "timeout":
@@ -161,6 +167,8 @@ func (c *connector) applySetting(setting string) (valid bool) {
 		c.files.key, valid = decodePath(value)
 	case "token_file":
 		c.files.token, valid = decodePath(value)
+	default:
+		valid = c.applyMattnSetting(key, value)
 	}
 	return valid
 }
@@ -179,8 +187,8 @@ func (c *connector) Connect(context.Context) (driver.Conn, error) {
 
 func (c *connector) newConn() *conn {
 	pragmas := map[string][]string{}
-	if c.foreignKeys != "" {
-		pragmas["foreign_keys"] = []string{"PRAGMA foreign_keys = " + c.foreignKeys}
+	for name, text := range c.pragmas {
+		pragmas[name] = []string{text}
 	}
 	return &conn{connector: c, pragmas: pragmas}
 }

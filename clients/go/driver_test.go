@@ -154,18 +154,6 @@ func TestErrorsHaveCodes(t *testing.T) {
 	expectTable(t, db, "")
 }
 
-func TestLargeReturningNeedsATransaction(t *testing.T) {
-	db := newDatabase(t)
-	const insert = "INSERT INTO t SELECT value FROM generate_series(1, 20000) RETURNING v"
-	if _, err := db.Exec(insert); codeOf(err) != 18 {
-		t.Fatalf("got %v", err)
-	}
-	tx := beginWithInsert(t, db, 0)
-	expectValue(t, tx, "1", insert)
-	check(t, tx.Commit())
-	expectValue(t, db, "20001", "SELECT count(*) FROM t")
-}
-
 func TestOnlyReadOnlyTransactionsLeaveTheWriteLockFree(t *testing.T) {
 	db, ctx := newDatabase(t), context.Background()
 	other, err := db.Conn(ctx)

@@ -2,8 +2,10 @@ package quire
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 )
 
 var (
@@ -34,9 +36,13 @@ const (
 	codeNotFound         = 12
 	codeFull             = 13
 	codeCannotOpen       = 14
+	codeTooBig           = 18
 	codeConstraint       = 19
 	codeAuth             = 23
+	codeCheck            = 275
+	codeForeignKey       = 787
 	codeRequestForgotten = 1101
+	codeTrigger          = 1811
 	codeNotLeader        = 10250
 	codeTransactionEnded = 10753
 	codeLeadershipLost   = 10762
@@ -52,11 +58,27 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("quire: %s (code %d)", e.Message, e.Code) }
 
+// MarshalJSON adds ExtendedCode, which is the name of Code in mattn/go-sqlite3. Up to its version
+// 1.6.0, GORM's dialect reads that field from an error's JSON, to recognize a duplicate key.
+func (e Error) MarshalJSON() ([]byte, error) {
+	return json.Marshal(map[string]any{"Code": e.Code, "ExtendedCode": e.Code, "Message": e.Message})
+}
+
 // IsUniqueViolation reports whether a row with this primary key or unique value exists already.
 func IsUniqueViolation(err error) bool {
 	code := codeOf(err)
 	return code == 1555 || code == 2067 || code == 2579 // PRIMARYKEY, UNIQUE, ROWID
 }
+
+// IsForeignKeyViolation reports whether a row would be left without its parent row.
+func IsForeignKeyViolation(err error) bool {
+	// SQLite enforces ON DELETE RESTRICT and ON UPDATE RESTRICT with a trigger, and gives its code.
+	isRestricted := codeOf(err) == codeTrigger && strings.Contains(err.Error(), "FOREIGN KEY constraint failed")
+	return codeOf(err) == codeForeignKey || isRestricted
+}
+
+// IsCheckViolation reports whether a row breaks a CHECK constraint.
+func IsCheckViolation(err error) bool { return codeOf(err) == codeCheck }
 
 // IsConstraint reports whether the statement broke a constraint of any kind.
 func IsConstraint(err error) bool { return codeOf(err)&0xff == codeConstraint }

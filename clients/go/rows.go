@@ -48,7 +48,9 @@ func (r *rows) Next(row []driver.Value) error {
 			r.current.err = errMalformed
 		}
 	}
-	if r.conn.connector.times == timesUTC {
+	if location := r.conn.connector.location; location != nil {
+		moveTimes(row, location)
+	} else if r.conn.connector.times == timesUTC {
 		return r.conn.connector.convertTimes(r.ctx, row)
 	}
 	return nil

@@ -87,7 +87,7 @@ func (s *socket) receiveRest(frames []*frame) ([]*frame, error) {
 			return nil, err
 		}
 		if total += len(next.body); total > bufferBytesMax {
-			return nil, fmt.Errorf("the unread rows have more than %d bytes", bufferBytesMax)
+			return nil, fmt.Errorf("%w: the unread rows have more than %d bytes", errTooLarge, bufferBytesMax)
 		}
 		frames = append(frames, next)
 	}

@@ -61,6 +61,15 @@ func (c *connector) convertTimes(ctx context.Context, values []driver.Value) err
 	return nil
 }
 
+// moveTimes gives the times among values another zone. They stay the same moments.
+func moveTimes(values []driver.Value, location *time.Location) {
+	for i, value := range values {
+		if moment, isTime := value.(time.Time); isTime {
+			values[i] = moment.In(location)
+		}
+	}
+}
+
 // checkStoredTimes fails if a column of times holds offsets.
 func (c *connector) checkStoredTimes(ctx context.Context) error {
 	if checked := c.timesChecked.Load(); checked != nil && time.Since(*checked) < timesCheckInterval {

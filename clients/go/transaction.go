@@ -46,12 +46,15 @@ func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx
 		return nil, errors.New("quire: this connection has a transaction already: use a savepoint")
 	}
 	frame := beginImmediateFrame
-	if options.ReadOnly {
+	readOnly := options.ReadOnly || c.connector.readOnly
+	if readOnly {
 		frame = beginFrame
 	} else if run := runOf(ctx); run != nil && run.concurrent {
 		frame = beginConcurrentFrame
+	} else if run == nil && c.connector.defersLock {
+		frame = beginFrame
 	}
-	t, err := c.begin(ctx, frame, options.ReadOnly)
+	t, err := c.begin(ctx, frame, readOnly)
 	if err != nil {
 		return nil, err
 	}

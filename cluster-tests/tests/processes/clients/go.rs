@@ -1,6 +1,6 @@
 //! Runs the unmodified go-dqlite against a cluster: its `database/sql` driver and its
 //! administration client. The Go test program is in `cluster-tests/clients/go`, and is built
-//! without cgo.
+//! without cgo. Its folder `gorm` tests GORM on Quire's own driver.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -146,6 +146,19 @@ async fn members_tell_what_they_are_and_change_and_leadership_moves() -> Result<
     let mut cluster = Cluster::start_by_hand(3).await?;
     let dir = tempfile::tempdir()?;
     run(&mut cluster, dir.path(), &["metadata", "transfer", "members"]).await
+}
+
+#[tokio::test]
+#[cfg_attr(lacks = "go-dqlite", ignore = "needs go-dqlite and GORM")]
+async fn gorm_works_on_our_driver() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut go = Command::new("go");
+    go.args(["test", "-count=1"]).kill_on_drop(true);
+    go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/clients/go/gorm"));
+    go.envs([("GO111MODULE", "off"), ("GOPATH", "/usr/share/gocode"), ("GOFLAGS", "")]);
+    go.env("CGO_ENABLED", "0").env("QUIRE_URL", format!("quire://{}/shop", cluster.servers()));
+    ensure!(timeout(5 * PATIENCE, go.status()).await??.success());
+    Ok(())
 }
 
 /// Eight goroutines write during handovers and shutdowns, and no INSERT may fail. A leader that

@@ -89,6 +89,15 @@ fn pythons_batches_on_the_last_release() -> Result<()> {
     run_against(&last_release()?, Command::new(python()?).args(arguments), &client("python"))
 }
 
+/// A team upgrades its programs before its cluster. The driver reads the words of a node's refusal.
+#[test]
+#[ignore = "long, needs go and the last release"]
+fn gos_large_returning_on_the_last_release() -> Result<()> {
+    let mut go = Command::new("go");
+    go.args(["test", "-count=1", "-run", "Returning"]).env("CGO_ENABLED", "0");
+    run_against(&last_release()?, &mut go, &client("go"))
+}
+
 /// A team upgrades its cluster before its programs.
 #[test]
 #[ignore = "long, needs go, python and the last release"]
