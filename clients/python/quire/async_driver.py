@@ -103,5 +103,10 @@ class DriverConnection(_Awaited):
     def execute_fetchall(self, text: str, parameters: Any = None) -> _Call:
         return _Call(_run(lambda: self._plain.execute(text, parameters or ()).fetchall()))
 
+    async def iterdump(self, **options: Any) -> AsyncIterator[str]:
+        lines = self._plain.iterdump(**options)
+        while (line := await greenlet_spawn(next, lines, None)) is not None:
+            yield line
+
     def execute_insert(self, text: str, parameters: Any = None) -> _Call:
         return _Call(_run(lambda: (self._plain.execute(text, parameters or ()).lastrowid,)))

@@ -50,6 +50,10 @@ _DEFERS = re.compile(b"initially.*deferred", re.DOTALL)
 
 def execute_many(connection: "Connection", statement: Statement, rows: Iterable[Any]) -> int:
     """Runs the statement for each row. Returns the number of changed rows."""
+    if connection._trace_callback is not None:
+        # The callback gets each row as it runs, and none after a row that has failed.
+        return sum(connection._run(statement, sql.bind(statement, row))[0].changes or 0 for row in rows)
+
     sender = _Sender(connection, statement)
     encoded = _encode_rows(statement, rows)
 
@@ -163,7 +167,8 @@ class _Sender:
         except sqlite3.Error as error:
             code = getattr(error, "sqlite_errorcode", None)
             # An error without a code is not the node's. A busy row would only wait once more.
-            if code is None or code & 0xFF == sqlite3.SQLITE_BUSY:
+            # An interrupted one must not run at all.
+            if code is None or code & 0xFF in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_INTERRUPT):
                 raise
             refusal = make_error(code, re.sub(r"^statement \d+ of the batch: ", "", str(error)))
 

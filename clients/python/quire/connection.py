@@ -7,19 +7,24 @@ import collections
 import contextlib
 import functools
 import itertools
+import operator
 import os
 import sqlite3
 import ssl
+import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator
 from sqlite3 import NotSupportedError, ProgrammingError
 from typing import TypeVar
 
-from . import batches, functions, retry, sql, wire
+from . import batches, copies, functions, retry, sql, trace, wire
+from .config import Config
 from .credentials import Credentials, Path, parse_url
+from .limits import Limits
 from .link import Cluster
 from .parts import in_parts
+from .progress import Progress
 from .session import Session
 from .sql import Kind, Statement
 from .transaction import LastRowid
@@ -66,7 +71,9 @@ class _LikeSqlite3(sqlite3.Connection):
 
 
 for _name in vars(sqlite3.Connection):
-    if not _name.startswith("_"):
+    if _name.endswith(("Error", "Warning")):
+        setattr(_LikeSqlite3, _name, getattr(sqlite3, _name))
+    elif not _name.startswith("_"):
         setattr(_LikeSqlite3, _name, _Absent(_name))
 
 
@@ -121,6 +128,11 @@ class Connection(_LikeSqlite3):
         self._autocommit = _check_autocommit(autocommit)
         self._thread = threading.get_ident() if check_same_thread else None
         self._lock = threading.RLock()
+        self._db_config = Config()
+        self._db_limits = Limits()
+        self._trace_callback: Callable[[str], object] | None = None
+        self._make_progress: Callable[[], Progress] | None = None
+        self._shared_progress: Progress | None = None
         in_url = options.pop("node_functions", "")
         self._node_functions = {name.strip().lower() for name in (node_functions or in_url).split(",")}
         settings = [
@@ -156,7 +168,7 @@ class Connection(_LikeSqlite3):
     @property
     def total_changes(self) -> int:
         """Number of rows changed since the connection to the present leader began."""
-        return self._run(sql.parse("SELECT total_changes()"), [])[0].rows[0][0]
+        return self._use(lambda session: session.query("SELECT total_changes()"))[0][0]
 
     @property
     def isolation_level(self) -> str | None:
@@ -179,7 +191,7 @@ class Connection(_LikeSqlite3):
             session = self._get_session()
             self._autocommit = _check_autocommit(mode)
             if mode is True and session.in_transaction:
-                self._use(Session.commit)
+                self._commit_traced()
 
     def cursor(self, factory=None) -> "Cursor":
         self._get_session()
@@ -203,12 +215,28 @@ class Connection(_LikeSqlite3):
     def commit(self) -> None:
         self._get_session()
         if self._autocommit is not True:
-            self._use(Session.commit)
+            self._commit_traced()
 
     def rollback(self) -> None:
         self._get_session()
         if self._autocommit is not True:
-            self._use(Session.rollback)
+            self._rollback_traced()
+
+    def _begin_traced(self, text: str) -> None:
+        trace.report(self._trace_callback, text)
+        self._use(lambda session: session.begin(text))
+
+    def _commit_traced(self) -> None:
+        self._trace_end("COMMIT")
+        self._use(Session.commit)
+
+    def _rollback_traced(self) -> None:
+        self._trace_end("ROLLBACK")
+        self._use(Session.rollback)
+
+    def _trace_end(self, text: str) -> None:
+        if self._get_session().in_transaction:
+            trace.report(self._trace_callback, text)
 
     def concurrently(self, work: Callable[["Connection"], T]) -> T:
         """Calls `work` in a transaction that blocks no other writer before its commit.
@@ -224,16 +252,16 @@ class Connection(_LikeSqlite3):
 
     def _run_work(self, work: Callable[["Connection"], T], run: retry.Run) -> T:
         begin = "BEGIN IMMEDIATE" if run.takes_slot else "BEGIN CONCURRENT"
-        self._use(lambda session: session.begin(begin))
+        self._begin_traced(begin)
         run.is_committed = self._watch_commit()
         try:
             with self._noting_stores(run):
                 result = work(self)
             retry.check_result(result)
-            self._use(Session.commit)
+            self._commit_traced()
             return result
         finally:
-            self._use(Session.rollback)
+            self._rollback_traced()
 
     def _take_slot(self) -> None:
         """Replaces the transaction that an ORM's pool or hook has begun by BEGIN IMMEDIATE."""
@@ -246,8 +274,8 @@ class Connection(_LikeSqlite3):
                 return
             if "IMMEDIATE" in transaction.begin_text.upper():
                 return
-            self._use(Session.rollback)
-        self._use(lambda session: session.begin("BEGIN IMMEDIATE"))
+            self._rollback_traced()
+        self._begin_traced("BEGIN IMMEDIATE")
 
     def _watch_commit(self) -> Callable[[], bool]:
         """Returns a function that tells if the transaction which is open now has been committed."""
@@ -297,13 +325,66 @@ class Connection(_LikeSqlite3):
     def create_collation(self, *arguments, **keywords) -> None:
         functions.create_collation(*arguments[:1])
 
-    def _refuse_callback(self, *arguments, **keywords):
+    def set_authorizer(self, authorizer_callback: Callable | None) -> None:
         """Accepts None, which only clears a callback."""
         self._get_session()
-        if any(map(callable, [*arguments, *keywords.values()])):
+        if authorizer_callback is not None:
             raise NotSupportedError("SQL runs on the node, so it cannot call Python functions")
 
-    set_authorizer = set_progress_handler = set_trace_callback = _refuse_callback
+    def set_progress_handler(self, progress_handler: Callable[[], object] | None, n: int) -> None:
+        """The client calls the handler while it waits for a statement. A true result stops that."""
+        self._get_session()
+        is_set = operator.index(n) > 0 and progress_handler is not None
+        self._make_progress = functools.partial(Progress, progress_handler, n) if is_set else None
+
+    def set_trace_callback(self, trace_callback: Callable[[str], object] | None) -> None:
+        self._get_session()
+        self._trace_callback = trace_callback
+
+    def getlimit(self, category: int, /) -> int:
+        self._get_session()
+        return self._db_limits.get(category)
+
+    def setlimit(self, category: int, limit: int, /) -> int:
+        self._get_session()
+        return self._db_limits.set(category, limit)
+
+    # A program that finds these methods expects their constants in `sqlite3`.
+    if sys.version_info >= (3, 12):
+
+        def getconfig(self, op: int, /) -> bool:
+            self._get_session()
+            return self._db_config.get(self, op)
+
+        def setconfig(self, op: int, enable: bool = True, /) -> None:
+            self._get_session()
+            self._db_config.set(self, op, bool(enable))
+
+    def enable_load_extension(self, enable: bool, /) -> None:
+        """Changes nothing. Programs call this as they connect, also if they load no extension."""
+        self._get_session()
+
+    def load_extension(self, name: str, /, *, entrypoint: str | None = None) -> None:
+        """Fails as `sqlite3` does for a missing extension, so a program can go on without it."""
+        self._get_session()
+        raise sqlite3.OperationalError(f"SQL runs on the node, which cannot load the extension {name}")
+
+    def backup(
+        self,
+        target: sqlite3.Connection,
+        *,
+        pages: int = -1,
+        progress: Callable[[int, int, int], object] | None = None,
+        name: str = "main",
+        sleep: float = 0.25,
+    ) -> None:
+        """Copies the database into a connection of `sqlite3`. It needs the role `admin`."""
+        if isinstance(target, Connection):
+            raise NotSupportedError("backup() cannot write to Quire: use `quire database copy`")
+        copies.backup(self, target, name, pages=pages, progress=progress, sleep=sleep)
+
+    def iterdump(self, *, filter: str | None = None) -> Iterator[str]:
+        return copies.iterdump(self, filter)
 
     def _get_session(self) -> Session:
         if self._thread not in (None, threading.get_ident()):
@@ -318,24 +399,50 @@ class Connection(_LikeSqlite3):
         with self._lock:
             return self._get_session().guard(operation)
 
+    @contextlib.contextmanager
+    def _sharing_progress(self) -> Iterator[None]:
+        """Counts the time of several statements together. Each may be too short for the handler."""
+        outer = self._shared_progress
+        self._shared_progress = self._make_progress() if self._make_progress else None
+        try:
+            yield
+        finally:
+            self._shared_progress = outer
+
+    def _parse_checked(self, text: str) -> Statement:
+        """Parses a statement of the program. Refuses what `setlimit` or `setconfig` has forbidden."""
+        self._db_limits.check_length(text)
+        statement = sql.parse(text)
+        self._db_limits.check(self, statement)
+        self._db_config.check(self, statement)
+        return statement
+
     def _run(
         self, statement: Statement, values: list, may_begin: bool = True
     ) -> tuple[wire.Answer, LastRowid]:
         request = wire.encode_statement(statement.text, values, statement.has_rows)
-        return self._send(statement, request, may_begin)
+        traced = "" if self._trace_callback is None else trace.expand(statement, values)
+        return self._send(statement, request, may_begin, traced)
 
     def _send(
-        self, statement: Statement, request: bytes, may_begin: bool = True
+        self, statement: Statement, request: bytes, may_begin: bool = True, traced: str = ""
     ) -> tuple[wire.Answer, LastRowid]:
         def run(session: Session) -> tuple[wire.Answer, LastRowid]:
             has_begun = self._begin_implicitly(session, statement.is_dml and may_begin)
+            trace.report(self._trace_callback, traced)
+            # After a stopped setting or savepoint, the client would not know the session's state.
+            if self._make_progress and statement.kind in (Kind.READ, Kind.WRITE, Kind.MAINTENANCE):
+                session.progress = self._shared_progress or self._make_progress()
             try:
                 return session.run(statement, request)
             except sqlite3.OperationalError as error:
                 # `sqlite3` begins no transaction for a statement that does not compile.
                 if has_begun and error.sqlite_errorcode == sqlite3.SQLITE_ERROR:
+                    trace.report(self._trace_callback, "ROLLBACK")
                     session.undo_begin()
                 raise
+            finally:
+                session.progress = None
 
         return self._use(run)
 
@@ -353,6 +460,7 @@ class Connection(_LikeSqlite3):
             session.begin_later()
         else:
             session.begin_implicitly(f"BEGIN {self._isolation_level}")
+        trace.report(self._trace_callback, "BEGIN" if self._autocommit is False else f"BEGIN {self._isolation_level}")
         return True
 
 
@@ -368,6 +476,7 @@ class Cursor:
         self._last_rowid: LastRowid | None = None
         self._rows = collections.deque()
         self._converters = []
+        self._view: _CursorView | None = None
         self._is_closed = False
 
     @property
@@ -391,7 +500,7 @@ class Cursor:
         statement = self._start(text)
         if statement.kind is not Kind.WRITE:
             raise ProgrammingError("executemany() can only execute DML statements.")
-        with self.connection._lock, in_parts(self.connection._get_session()):
+        with self.connection._lock, in_parts(self.connection._get_session()), self.connection._sharing_progress():
             changes = batches.execute_many(self.connection, statement, parameters)
         if statement.is_dml:
             self.rowcount = changes
@@ -399,12 +508,13 @@ class Cursor:
 
     def executescript(self, script: str, /) -> "Cursor":
         self._check_open()
+        self.connection._db_limits.check_length(script)
         with self.connection._lock, in_parts(self.connection._get_session()):
             is_legacy = self.connection.autocommit == LEGACY_TRANSACTION_CONTROL
             if is_legacy and self.connection.in_transaction:
                 self.connection.commit()
             for text in sql.split(script):
-                statement = sql.parse(text)
+                statement = self.connection._parse_checked(text)
                 self.connection._run(statement, [None] * len(statement.parameters), may_begin=False)
         return self
 
@@ -428,11 +538,21 @@ class Cursor:
         row = tuple(map(self._convert, self._rows.popleft(), self._converters))
         if isinstance(self.row_factory, type) and issubclass(self.row_factory, sqlite3.Row):
             return self.row_factory(_make_standard_cursor(self.description), row)
-        return row if self.row_factory is None else self.row_factory(self, row)
+        return row if self.row_factory is None else self.row_factory(self._as_standard(), row)
+
+    def _as_standard(self) -> sqlite3.Cursor:
+        """Returns this cursor in a form that a row factory can pass to `sqlite3.Row`."""
+        if isinstance(self, sqlite3.Cursor):
+            return self
+        view = self._view or _CursorView(self)
+        # After the last row, the cycle would only keep a dropped connection open.
+        self._view = view if self._rows else None
+        return view
 
     def close(self) -> None:
         self._is_closed = True
         self._rows.clear()
+        self._view = None
 
     def setinputsizes(self, sizes, /) -> None:
         pass
@@ -452,7 +572,8 @@ class Cursor:
             raise TypeError(f"the statement must be str, not {type(text).__name__}")
         self.description, self.rowcount = None, -1
         self._rows.clear()
-        return sql.parse(text)
+        self._view = None
+        return self.connection._parse_checked(text)
 
     def _set_columns(self, names: tuple[str, ...]) -> None:
         self._converters = [None] * len(names)
@@ -503,6 +624,20 @@ class _AdaptedCursor(Cursor, sqlite3.Cursor):
         super()._set_columns(names)
         if self.description is not None:
             _set_standard_columns(self, self.description)
+
+
+class _CursorView(sqlite3.Cursor):
+    """A cursor of `sqlite3` with the columns of one result. All its attributes are those of ours."""
+
+    def __init__(self, cursor: Cursor):
+        object.__setattr__(self, "_cursor", cursor)
+        _set_standard_columns(self, cursor.description)
+
+    def __getattribute__(self, name: str):
+        return getattr(object.__getattribute__(self, "_cursor"), name)
+
+    def __setattr__(self, name: str, value) -> None:
+        setattr(object.__getattribute__(self, "_cursor"), name, value)
 
 
 @functools.lru_cache(maxsize=128)

@@ -13,10 +13,11 @@ import socket
 import sqlite3
 import ssl
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 
 from . import errors, names, wire
 from .credentials import Credentials
+from .progress import Progress, make_interrupted
 from .search import Search
 
 DEFAULT_PORT = 9001
@@ -125,6 +126,8 @@ class Link:
         # Set while the link has an open database.
         self._cluster: Cluster | None = None
         self._is_open = False
+        # Set while a statement runs that its progress handler can still stop.
+        self._progress: Progress | None = None
 
     def close(self) -> None:
         """Sends no last message of TLS. After a fork, that message would end the parent's link."""
@@ -171,13 +174,26 @@ class Link:
         kind, answer = self._read_frame()
         return kind == wire.FAILURE and b"refuses plain text" in answer.body
 
-    def call(self, request: bytes, id_frame: bytes = b"", counts: bool = False) -> wire.Answer:
+    def call(
+        self,
+        request: bytes,
+        id_frame: bytes = b"",
+        counts: bool = False,
+        progress: Progress | None = None,
+    ) -> wire.Answer:
         """Sends a request and returns its answer. `counts` also asks for rowid and row count."""
+        if progress is not None and progress.poll():
+            raise make_interrupted()
+        # Interrupt stops only the request directly before it.
+        counts_later = counts and progress is not None
         with self._translate_failures():
-            self._send(id_frame + request + (wire.ASK_COUNTERS if counts else b""))
+            self._send(id_frame + request + (wire.ASK_COUNTERS if counts and not counts_later else b""))
             if id_frame and isinstance(refusal := self._read_answer(), sqlite3.Error):
                 raise wire.Malformed(f"the node refused a request id: {refusal}")
-            answer = counters = self._read_answer()
+            answer = self._read_answer() if progress is None else self._read_or_interrupt(progress)
+            counters = answer
+            if counts_later:
+                self._send(wire.ASK_COUNTERS)
             if counts:
                 try:
                     counters = self._read_answer()
@@ -196,6 +212,26 @@ class Link:
         answer.rowid, answer.changes = counters.rowid, counters.changes
         return answer
 
+    def dump(self, database: str) -> Iterator[bytearray]:
+        """Yields the file of the database in parts. Afterwards the caller must close the link."""
+        with self._translate_failures():
+            self._send(wire.encode_dump(database))
+            header = self._read(wire.WORD)
+            if wire.HEADER.unpack(header)[1] == wire.FILES:
+                # The number of files comes first. The first name ends with the word that has a NUL.
+                self._read(wire.WORD)
+                while 0 not in self._read(wire.WORD):
+                    pass
+                size = wire.Reader(self._read(wire.WORD)).read_u64()
+                for offset in range(0, size, _RECEIVE_BYTES):
+                    yield self._read(min(_RECEIVE_BYTES, size - offset))
+                return
+            self._received[:0] = header
+            refusal = self._read_answer()
+            if not isinstance(refusal, sqlite3.Error):
+                raise wire.Malformed("the node sent no files")
+        raise refusal
+
     @contextlib.contextmanager
     def _translate_failures(self):
         try:
@@ -203,6 +239,25 @@ class Link:
         # Only a signal handler raises `sqlite3.Error` here. It must not pass as the node's answer.
         except (OSError, wire.Malformed, sqlite3.Error) as error:
             raise LinkLost(f"{self.address}: {error}", maybe_executed=True) from error
+
+    def _read_or_interrupt(self, progress: Progress) -> wire.Answer | sqlite3.Error:
+        """Reads the answer to a statement. If that ends before Interrupt arrives, it has succeeded."""
+        self._progress = progress
+        try:
+            answer = self._read_answer()
+        finally:
+            self._progress = None
+        if not progress.wants_stop:
+            return answer
+
+        # Interrupt gets one Empty. A query that it has stopped gets no answer of its own.
+        if answer == wire.Answer():
+            return make_interrupted()
+        if self._read_frame()[0] != wire.EMPTY:
+            raise wire.Malformed("the node did not confirm an interrupt")
+        if isinstance(answer, sqlite3.OperationalError) and "interrupted" in str(answer):
+            return make_interrupted()
+        return answer
 
     def _read_answer(self) -> wire.Answer | sqlite3.Error:
         kind, reader = self._read_frame()
@@ -246,13 +301,35 @@ class Link:
 
     def _read(self, length: int) -> bytearray:
         while len(self._received) < length:
-            part = self._wait_for(self._socket.recv, _RECEIVE_BYTES)
+            part = self._wait_for(self._receive, _RECEIVE_BYTES)
             if not part:
                 raise ConnectionError("the node closed the connection")
             self._received += part
         data = self._received[:length]
         del self._received[:length]
         return data
+
+    def _receive(self, length: int) -> bytes:
+        """Like the socket's `recv`, with its timeout. Calls the progress handler in between."""
+        progress = self._progress
+        if progress is None:
+            return self._socket.recv(length)
+
+        timeout = self._socket.gettimeout()
+        deadline = time.monotonic() + timeout
+        while not progress.poll():
+            # With a timeout of 0, the socket would raise another error.
+            self._socket.settimeout(max(min(progress.next_call_at, deadline) - time.monotonic(), 0.001))
+            try:
+                return self._socket.recv(length)
+            except TimeoutError as error:
+                if error.errno is not None or time.monotonic() >= deadline:
+                    raise
+            finally:
+                self._socket.settimeout(timeout)
+        self._progress = None
+        self._send(wire.INTERRUPT)
+        return self._socket.recv(length)
 
     def _send(self, data: bytes) -> None:
         rest = memoryview(data)

@@ -18,10 +18,12 @@ import sqlite3
 import threading
 import time
 from collections.abc import Callable, Iterator
+from typing import BinaryIO
 
 from . import doubt, errors, retry, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .link import Cluster, Link, LinkLost, TlsFailed
+from .progress import Progress
 from .sql import Kind, Statement
 from .transaction import RECORD_BYTES_MAX, LastRowid, RequestId, Step, Transaction
 
@@ -30,6 +32,7 @@ _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.01, 0.2
 _JITTER = random.SystemRandom()
 _COMMIT = wire.encode_statement("COMMIT", [], has_rows=False)
 _ROLLBACK = wire.encode_statement("ROLLBACK", [], has_rows=False)
+_READ_ANYTHING = wire.encode_statement("SELECT count(*) FROM sqlite_schema", [], has_rows=True)
 # The node can send these errors before it looks up a request id.
 _EARLY_ERRORS = (
     sqlite3.SQLITE_BUSY,
@@ -72,6 +75,8 @@ class Session:
         self._call_lock = threading.Lock()
         # Stays set after an interrupt. So the next call cleans up even after a second interrupt.
         self._is_unfinished = False
+        # Set during a statement of the program, if that has a progress handler.
+        self.progress: Progress | None = None
         self._repeat(self._connect)
 
     @property
@@ -159,6 +164,20 @@ class Session:
         """Runs a query that the client itself needs. It begins no transaction."""
         request = wire.encode_statement(text, list(values), has_rows=True)
         return self.run(sql.parse(text), request)[0].rows
+
+    def download(self, file: BinaryIO) -> None:
+        """Writes the database's file. It uses another link, so an open transaction goes on."""
+
+        def attempt() -> None:
+            link = other._connect()
+            # Any member answers Dump. Only a query shows that this one still leads.
+            link.call(_READ_ANYTHING)
+            file.seek(0)
+            file.truncate()
+            file.writelines(link.dump(self._database))
+
+        with contextlib.closing(Session(self._cluster, self._database, [])) as other:
+            other._repeat(attempt)
 
     @contextlib.contextmanager
     def _counting_store(self) -> Iterator[None]:
@@ -308,10 +327,16 @@ class Session:
     # ---- statements
 
     def _call(
-        self, link: Link, statement: Statement, request: bytes, id_frame: bytes = b""
+        self,
+        link: Link,
+        statement: Statement,
+        request: bytes,
+        id_frame: bytes = b"",
+        may_stop: bool = True,
     ) -> wire.Answer:
         """Sends a statement once, and follows the counters of the node's session."""
-        answer = link.call(request, id_frame, statement.has_rows and statement.changes_rows)
+        progress = self.progress if may_stop else None
+        answer = link.call(request, id_frame, statement.has_rows and statement.changes_rows, progress)
         last_changes = answer.changes
         if statement.is_batch:
             # The program sees only the sum, so a replay may give the rows other rowids.
@@ -324,6 +349,9 @@ class Session:
             self._changes = link.changes = last_changes
         self._has_temporary |= statement.creates_temporary
         return answer
+
+    def _wants_stop(self) -> bool:
+        return self.progress is not None and self.progress.wants_stop
 
     def _check_counters(self, link: Link, statement: Statement) -> None:
         """Refuses a statement that would read a counter which the new link does not have."""
@@ -356,7 +384,7 @@ class Session:
             pragma, informed_link = self._auto_vacuum
             if link is not informed_link:
                 link.call(pragma)
-        answer = link.call(request)
+        answer = link.call(request, progress=self.progress)
         self._auto_vacuum = None
         return answer
 
@@ -373,14 +401,15 @@ class Session:
 
         def attempt() -> wire.Answer:
             nonlocal must_settle, is_stored
-            if must_settle:
+            # "interrupted" says that nothing was stored, so no earlier attempt may arrive later.
+            if must_settle or (request_id.in_doubt and not is_stored and self._wants_stop()):
                 is_stored = self._settle(request_id)
                 must_settle = False
             link = self._connect()
             self._check_counters(link, statement)
             try:
                 with _judge_refusal(request_id):
-                    return self._call(link, statement, request, request_id.encode())
+                    return self._call(link, statement, request, request_id.encode(), may_stop=not is_stored)
             except LinkLost as lost:
                 request_id.in_doubt |= lost.maybe_executed
                 raise
@@ -438,6 +467,12 @@ class Session:
             try:
                 return self._call(self._link, statement, request)
             except sqlite3.Error as error:
+                if self._wants_stop() and error.sqlite_errorcode == sqlite3.SQLITE_INTERRUPT:
+                    # A replay could not stop at the same place. A stopped query has had no effect,
+                    # and a stopped write ends its transaction, as in SQLite.
+                    if statement.kind is not Kind.READ:
+                        transaction.failure = _rolled_back("a write was interrupted")
+                    raise
                 # A busy statement did nothing, and its error says nothing about the data.
                 # But after a conflict the transaction cannot write, and no replay may revive it.
                 is_conflict = error.sqlite_errorcode == sqlite3.SQLITE_BUSY_SNAPSHOT
@@ -552,7 +587,8 @@ class Session:
         for step in transaction.steps:
             self._check_counters(link, step.statement)
             try:
-                outcome = _describe(step.statement, self._call(link, step.statement, step.request))
+                answer = self._call(link, step.statement, step.request, may_stop=False)
+                outcome = _describe(step.statement, answer)
             except sqlite3.Error as error:
                 outcome = _describe_error(error)
             rowid = step.last_rowid or LastRowid(self._rowid)
@@ -598,6 +634,8 @@ def _report_doubt(request_id: RequestId, subject: str):
 
 
 def _describe(statement: Statement, answer: wire.Answer) -> tuple:
+    if statement.is_probe:
+        return ()
     return answer.columns, answer.digest, answer.changes if statement.changes_rows else None
 
 

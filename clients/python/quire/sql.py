@@ -21,7 +21,7 @@ _TOKEN = re.compile(
     | {_NAME}+ | .""",
     re.VERBOSE | re.DOTALL,
 )
-_PARAMETERS_MAX = 32766
+PARAMETERS_MAX = 250_000
 # Longer texts are not cached, so that the cache stays small.
 _CACHED_CHARACTERS_MAX = 4096
 
@@ -59,6 +59,8 @@ class Kind(enum.Enum):
 @dataclass(frozen=True)
 class Statement:
     text: str
+    # The first word in lower case, or the first word after a WITH clause.
+    verb: str
     kind: Kind
     # Name of the savepoint or the setting. For maintenance: "vacuum", "auto_vacuum" or none.
     name: str
@@ -75,6 +77,8 @@ class Statement:
     reads_changes: bool
     # Set if the request runs the statement for several rows of parameters.
     is_batch: bool = False
+    # Set if the client only asks whether the text compiles. A replay may give other rows.
+    is_probe: bool = False
 
 
 def split(script: str) -> Iterator[str]:
@@ -91,6 +95,11 @@ def split(script: str) -> Iterator[str]:
             start = None
     if start is not None:
         yield script[start:]
+
+
+def tokenize(text: str) -> list[str]:
+    """Returns all parts of the text, also its blanks and comments."""
+    return [token.group() for token in _TOKEN.finditer(text)]
 
 
 def parse(text: str) -> Statement:
@@ -138,6 +147,7 @@ def _parse(text: str) -> Statement:
     triples = set(zip(map(_unquote, words), words[1:], words[2:]))
     return Statement(
         text=text,
+        verb=verb,
         kind=kind,
         name=name,
         parameters=_find_parameters(tokens),
@@ -240,8 +250,8 @@ def _find_parameters(tokens: list[str]) -> tuple[str | None, ...]:
             names.append(None)
         elif token[0] == "?":
             number = int(token[1:])
-            if not 1 <= number <= _PARAMETERS_MAX:
-                message = f"variable number must be between ?1 and ?{_PARAMETERS_MAX}"
+            if not 1 <= number <= PARAMETERS_MAX:
+                message = f"variable number must be between ?1 and ?{PARAMETERS_MAX}"
                 raise make_error(sqlite3.SQLITE_ERROR, message)
             names += [None] * (number - len(names))
             names[number - 1] = names[number - 1] or token

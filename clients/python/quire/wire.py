@@ -22,10 +22,12 @@ _VERSION_WANTED = 4
 
 # Types of answers.
 FAILURE, NODE, NODES, RESULT, ROWS, EMPTY, HELLO_OK, ALREADY_EXECUTED = 0, 1, 3, 6, 7, 8, 128, 133
+FILES = 9
 
 # Types of requests.
 _LEADER, _OPEN, _EXEC_SQL, _QUERY_SQL, _CLUSTER, _HELLO, _REQUEST_ID = 0, 3, 8, 9, 16, 128, 133
 _DESCRIBE, _READ_LEVEL, _OUTCOME, _BATCH, _AUTH = 18, 129, 135, 139, 146
+_INTERRUPT, _DUMP = 10, 15
 
 READ_LEVELS = "linearizable", "lease"
 
@@ -141,6 +143,10 @@ def encode_open(database: str) -> bytes:
     return _encode_frame(_OPEN, _encode_text(database.encode()) + _ZERO + _encode_text(b""))
 
 
+def encode_dump(database: str) -> bytes:
+    return _encode_frame(_DUMP, _encode_text(database.encode()))
+
+
 def encode_request_id(request_id: bytes, age_ms: int) -> bytes:
     return _encode_frame(_REQUEST_ID, _ZERO + request_id + _U64.pack(age_ms))
 
@@ -168,6 +174,7 @@ HANDSHAKE = _U64.pack(1)
 ASK_LEADER = _encode_frame(_LEADER, _ZERO)
 ASK_MEMBERS = _encode_frame(_CLUSTER, _ZERO)
 ASK_DESCRIPTION = _encode_frame(_DESCRIBE, _ZERO)
+INTERRUPT = _encode_frame(_INTERRUPT, _ZERO)
 # An empty text runs nothing. Its answer has the rowid and the row count of the statement before.
 ASK_COUNTERS = encode_statement("", [], has_rows=False)
 

@@ -112,6 +112,7 @@ class Asyncio(NodeTest, unittest.IsolatedAsyncioTestCase):
             self.assertEqual((cursor.rowcount, driver.in_transaction), (2, True))
             self.assertEqual(await driver.execute_insert("INSERT INTO t VALUES (5)"), (5,))
             await driver.commit()
+            self.assertIn('INSERT INTO "t" VALUES(5);', [line async for line in driver.iterdump()])
 
             driver.row_factory = lambda _, row: row[0]
             async with driver.execute("SELECT n FROM t ORDER BY n") as cursor:

@@ -55,6 +55,21 @@ class SecureTest(NodeTest):
         for keywords in [dict(pair, ca_file=self.ca_file), dict(ssl_context=context, token=token)]:
             self.assertEqual(self.connect(**keywords).execute("SELECT * FROM t").fetchall(), [])
 
+    def test_only_a_backup_needs_an_admin(self):
+        shop = self.connect(f"{self.url}?{self.settings}")
+        shop.executescript("CREATE TABLE t(v); INSERT INTO t VALUES (1)")
+        self.assertIn('INSERT INTO "t" VALUES(1);', shop.iterdump())
+        with contextlib.closing(sqlite3.connect(":memory:")) as target:
+            self.assertRaisesRegex(quire.DatabaseError, "admin", shop.backup, target)
+
+    def test_a_progress_handler_stops_a_query_over_tls(self):
+        shop = self.connect(f"{self.url}?{self.settings}")
+        shop.set_progress_handler(iter([False, False, True]).__next__, 1)
+        endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT count(*) FROM n"
+        self.assertRaisesRegex(quire.OperationalError, "^interrupted$", shop.execute, endless)
+        shop.set_progress_handler(None, 1)
+        self.assertEqual(shop.execute("SELECT 1").fetchall(), [(1,)])
+
     def test_wrong_credentials_fail_without_a_retry(self):
         other = make_authority()
         plain_url = f"quire://{start_nodes(1).addresses[0]}/shop"

@@ -52,7 +52,7 @@ class DropIn(NodeTest):
     def test_a_program_can_ask_which_methods_exist(self):
         shop = self.connect(uri=True)
         self.assertIsInstance(shop, sqlite3.Connection)
-        for name in ["backup", "enable_load_extension", "iterdump"]:
+        for name in ["blobopen", "interrupt", "serialize"]:
             self.assertFalse(hasattr(shop, name), name)
 
     def test_the_c_code_of_sqlite3_refuses_a_connection(self):
@@ -156,12 +156,10 @@ class DropIn(NodeTest):
         )
         self.assertEqual(self.query("SELECT * FROM pet"), [])
 
-    def test_a_callback_can_be_cleared_but_not_set(self):
+    def test_an_authorizer_can_be_cleared_but_not_set(self):
         shop = self.connect()
-        calls = [(shop.set_trace_callback,), (shop.set_authorizer,), (shop.set_progress_handler, 1)]
-        for method, *rest in calls:
-            method(None, *rest)
-            self.assertRaises(quire.NotSupportedError, method, print, *rest)
+        shop.set_authorizer(None)
+        self.assertRaises(quire.NotSupportedError, shop.set_authorizer, print)
 
     @needs("sqlalchemy")
     def test_the_functions_of_sqlalchemy_are_those_of_the_node(self):

@@ -20,9 +20,9 @@ from .settings import addresses_of
 
 class _Connection(Connection):
     def getlimit(self, category: int, /) -> int:
-        """Returns SQLite's defaults, which the node keeps."""
-        limits = {sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER: 32766, sqlite3.SQLITE_LIMIT_COLUMN: 2000}
-        return limits[category]
+        """Django fills a bulk statement up to the limit. Smaller ones fit into a request more often."""
+        limit = super().getlimit(category)
+        return min(limit, 32766) if category == sqlite3.SQLITE_LIMIT_VARIABLE_NUMBER else limit
 
 
 class _Cursor(Cursor):
