@@ -1,10 +1,11 @@
 //! Runs dqlite's unmodified Python packages (asyncio client, DB-API, SQLAlchemy) against a cluster.
-//! The test program is in `cluster-tests/clients/python`.
+//! Also runs Django's tests, and programs behind `quire.redirect`. The test programs are in
+//! `cluster-tests/clients/python`.
 
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use cluster_tests::tools::{django, python};
+use cluster_tests::tools::{django, python, python_applications};
 use cluster_tests::{Cluster, Options, PATIENCE, Shared};
 use tokio::process::Command;
 use tokio::time::timeout;
@@ -65,6 +66,20 @@ async fn sqlalchemys_orm() -> Result<()> {
 #[cfg_attr(lacks = "python", ignore = "needs python")]
 async fn alembics_batch_mode_keeps_the_rows() -> Result<()> {
     run_on(&*CLUSTER.get().await?, "alembic_batch.py", "alembic").await
+}
+
+/// beets, coverage.py, Datasette and sqlite-utils. The test program starts its own node.
+#[tokio::test]
+#[ignore = "long, needs beets, coverage.py and Datasette"]
+async fn programs_that_want_a_file_run_behind_a_redirect() -> Result<()> {
+    let mut suite = Command::new(python_applications()?);
+    suite.args(["-B", "-m", "unittest", "test_redirected"]);
+    suite.env("PYTHONPATH", concat!(env!("CARGO_MANIFEST_DIR"), "/clients/python/applications"));
+    suite.env("QUIRE_BIN", cluster_tests::program()?);
+    suite.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../clients/python"));
+    let status = suite.stdin(Stdio::null()).kill_on_drop(true).status().await?;
+    ensure!(status.success());
+    Ok(())
 }
 
 /// `clients/django/differences.txt` lists the tests that may fail.
