@@ -104,6 +104,12 @@ function keepDigits(_, value, context) {
   return Math.abs(value) > Number.MAX_SAFE_INTEGER ? digitsOf(context) : value;
 }
 
+/**
+ * For JSON in which each number is a value of a row.
+ * @type {Reviver}
+ */
+export const keepAllDigits = (_, value, context) => (typeof value === "number" ? { number: digitsOf(context) } : value);
+
 /** @type {(path: string, options?: RequestInit) => Promise<any>} */
 export const json = async (path, options) => JSON.parse(await (await call(path, options)).text(), keepDigits);
 

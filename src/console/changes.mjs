@@ -1,21 +1,17 @@
 // The changed rows of a database, as they are committed. An EventSource could not send a token.
 
-/** @import { Reviver } from "./api.mjs" */
 /** @import { Value } from "./values.mjs" */
 
-import { Problem, call, count, digitsOf, pathOf, pause, texts } from "./api.mjs";
+import { Problem, call, count, keepAllDigits, pathOf, pause, texts } from "./api.mjs";
 import { action, bar, element, failure, link, note, reload, span, table, tableRow } from "./dom.mjs";
 import { sql } from "./sql.mjs";
-import { difference } from "./values.mjs";
+import { difference, isSame } from "./values.mjs";
 
 const ROWS_MAX = 200;
 
 const IS_RECORDED = sql`SELECT count(*) FROM sqlite_schema WHERE name = '_quire_changes_kept'`;
 
 /** @typedef {Record<string, any> | null | undefined} Columns */
-
-/** @type {Reviver} */
-const keepDigits = (_, value, context) => (typeof value === "number" ? { number: digitsOf(context) } : value);
 
 /**
  * The size of an omitted value has kept its digits too.
@@ -24,12 +20,14 @@ const keepDigits = (_, value, context) => (typeof value === "number" ? { number:
 const toValue = (value) => (value?.omitted ? { omitted: Number(value.omitted.number) } : value);
 
 /**
- * Lists the columns of a row, and marks those that have changed.
+ * Lists the columns of a row, with those that have changed first.
  * @param {Columns} before
  * @param {Columns} after
  */
 function columns(before, after) {
-  const pairs = Object.keys(before ?? after ?? {}).map((name) =>
+  const names = Object.keys(before ?? after ?? {});
+  const changed = before && after ? names.filter((name) => !isSame(before[name], after[name])) : [];
+  const pairs = [...new Set([...changed, ...names])].map((name) =>
     element("span", {}, span(`${name} `, "faint"), difference(toValue(before?.[name]), toValue(after?.[name]))),
   );
   return bar(...pairs);
@@ -40,7 +38,7 @@ function columns(before, after) {
  * @param {string} data
  */
 function row(database, data) {
-  const { kind, table = "", key, before, after } = JSON.parse(data, keepDigits);
+  const { kind, table = "", key, before, after } = JSON.parse(data, keepAllDigits);
   const values =
     kind === "schema" ? link("The history has its SQL.", { page: "History", database }) : columns(before, after);
   return tableRow([new Date().toLocaleTimeString(), kind, table, columns(key, null), values]);

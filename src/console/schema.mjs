@@ -3,7 +3,7 @@
 /** @import { Page } from "./api.mjs" */
 
 import { run } from "./api.mjs";
-import { quoted, sql } from "./sql.mjs";
+import { joined, quoted, sql } from "./sql.mjs";
 
 /**
  * @typedef {object} Column
@@ -115,18 +115,36 @@ export async function readSchema(page) {
   return { tables, foreignKeys: tables.flatMap((table) => table.foreignKeys), position };
 }
 
-/** Names of a column that says what its row is, the best first. */
-const LABELS = ["name", "title", "label", "username", "email"];
+/** Ends of the names of columns that say what their row is. */
+const LABEL_ENDINGS = ["name", "title", "label", "email"];
+
+/** Sets of columns that name a row, the best first. A person's title is a job that others have too. */
+const LABELS = [
+  ["name"],
+  ["fullname"],
+  ["displayname"],
+  ["companyname"],
+  ["firstname", "lastname"],
+  ["firstname", "surname"],
+  ["givenname", "familyname"],
+  ["lastname"],
+  ["firstname"],
+  ["title"],
+  ["label"],
+  ["username"],
+  ["email"],
+];
 
 /**
- * Returns the column of the parent that is shown beside a value of a foreign key.
+ * Returns the columns of the parent that are shown beside a value of a foreign key.
  * @param {ForeignKey} key
  */
-export function labelColumn({ parent, to }) {
-  const label = LABELS.flatMap((name) => parent.columns.filter((it) => it.name.toLowerCase() === name)).at(0);
+function labelColumns({ parent, to }) {
   // Only a primary key is sure to have an index.
-  const isIndexed = to.length === 1 && to[0] === primaryKey(parent)[0];
-  return isIndexed && label?.name !== to[0] ? label?.name : undefined;
+  if (to.length !== 1 || to[0] !== primaryKey(parent)[0]) return [];
+  const names = new Map(parent.columns.map(({ name }) => [name.toLowerCase().replace(/[_ ]/g, ""), name]));
+  const label = LABELS.find((words) => words.every((word) => names.has(word))) ?? [];
+  return label.flatMap((word) => names.get(word) ?? []).filter((name) => name !== to[0]);
 }
 
 /**
@@ -134,7 +152,7 @@ export function labelColumn({ parent, to }) {
  * @param {ForeignKey} key
  */
 export function namingColumns({ parent, to }) {
-  const isNaming = (/** @type {string} */ name) => LABELS.some((it) => name.toLowerCase().endsWith(it));
+  const isNaming = (/** @type {string} */ name) => LABEL_ENDINGS.some((it) => name.toLowerCase().endsWith(it));
   return to.length === 1 ? parent.columns.map((it) => it.name).filter(isNaming) : [];
 }
 
@@ -143,9 +161,10 @@ export function namingColumns({ parent, to }) {
  * @param {ForeignKey} key
  */
 export function labelOf(key) {
-  const label = labelColumn(key);
-  if (label === undefined) return sql`NULL`;
-  return sql`(SELECT substr(p.${quoted(label)}, 1, 100) FROM ${quoted(key.parent.name)} AS p
+  const parts = labelColumns(key).map((name) => sql`substr(p.${quoted(name)}, 1, 100)`);
+  if (parts.length === 0) return sql`NULL`;
+  const label = parts.length === 1 ? parts[0] : sql`nullif(concat_ws(' ', ${joined(parts)}), '')`;
+  return sql`(SELECT ${label} FROM ${quoted(key.parent.name)} AS p
     WHERE p.${quoted(key.to[0])} = +t.${quoted(key.from[0])})`;
 }
 

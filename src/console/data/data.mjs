@@ -4,6 +4,7 @@
 /** @import { Row } from "./paging.mjs" */
 /** @import { Column, ForeignKey, Schema, Table } from "../schema.mjs" */
 
+import { findRow } from "./address.mjs";
 import {
   bar,
   button,
@@ -136,6 +137,18 @@ async function browse(page, schema, table) {
   ];
 }
 
+/**
+ * @param {Page} page
+ * @param {Schema} schema
+ * @param {Table} table
+ * @param {string} address
+ */
+async function openLinkedRow(page, schema, table, address) {
+  const row = await findRow(page, table, address);
+  // The user may have left the page meanwhile.
+  if (page.main.isConnected) openRow(page, schema, table, row);
+}
+
 /** @param {Page} page */
 export async function data(page) {
   const { main, database, place } = page;
@@ -147,6 +160,10 @@ export async function data(page) {
     place.set("table", wanted);
     window.history.replaceState(null, "", `#${place}`);
   }
+
+  // The links of the list must not open the row again.
+  const address = place.get("row");
+  place.delete("row");
 
   const links = schema.tables.map((table) => ({
     table,
@@ -161,4 +178,5 @@ export async function data(page) {
   // The user must be able to remove a filter that fails.
   await fill(section, () => browse(page, schema, table).catch((error) => [filterBar(page, table), failure(error)]));
   addRowCounts(page, links);
+  if (address !== null) openLinkedRow(page, schema, table, address).catch((error) => section.prepend(failure(error)));
 }

@@ -21,14 +21,19 @@ import { counted, isShortened, shown } from "../values.mjs";
 const COUNTED_MAX = 10_000;
 
 const TABLES_COUNTED_MAX = 200;
-const VALUES_SHOWN = 12;
 const SUGGESTED_MAX = 5;
+
+/** Values that a facet shows at first, and after each request for more. */
+const VALUES_SHOWN = [12, 100, 1000];
 
 /** @param {Value} value */
 const numberOf = (value) => Number(/** @type {{ number: string }} */ (value).number);
 
 /** @type {(rows: Sql) => Sql} */
 const boundedCount = (rows) => sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT ${integer(COUNTED_MAX + 1)})`;
+
+/** @param {number} found */
+const boundedText = (found) => (found > COUNTED_MAX ? `${COUNTED_MAX.toLocaleString()}+` : found.toLocaleString());
 
 /** @type {(place: URLSearchParams, table: Table) => Sql} */
 const matching = (place, table) => sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(place, table))}`;
@@ -60,9 +65,22 @@ export async function addRowCounts(page, entries) {
   // The list works without its numbers.
   const answer = queries.length > 0 ? await run(page, queries).catch(() => null) : null;
   for (const [at, { rows }] of (answer?.results ?? []).entries()) {
-    const found = numberOf(rows[0][0]);
-    const text = found > COUNTED_MAX ? `${COUNTED_MAX.toLocaleString()}+` : found.toLocaleString();
+    const text = boundedText(numberOf(rows[0][0]));
     stored[at].item.prepend(element("span", { className: "count", ariaHidden: "true" }, text));
+  }
+}
+
+/**
+ * Adds to each link the number of rows that it leads to. A count without an index may be slow, so each is
+ * shown when it arrives.
+ * @param {Page} page
+ * @param {{ table: Table, place: URLSearchParams, item: HTMLElement }[]} links
+ */
+export async function addLinkCounts(page, links) {
+  for (const { table, place, item } of links.slice(0, TABLES_COUNTED_MAX)) {
+    // A link works without its number.
+    const found = await count(page, boundedCount(matching(place, table))).catch(() => null);
+    if (found !== null) item.append(" ", span(boundedText(found), "faint"));
   }
 }
 
@@ -73,7 +91,9 @@ export async function addRowCounts(page, entries) {
  * @param {Value[]} row The value, its count, and its label.
  */
 function valueLink(place, name, [value, rows, label]) {
-  const text = element("span", {}, shown(label ?? value), " ", span(numberOf(rows).toLocaleString(), "faint"));
+  // Two parents may have the same label, so the key stays.
+  const naming = typeof label === "string" ? [shown(value), " · ", shown(label)] : [shown(value)];
+  const text = element("span", {}, ...naming, " ", span(numberOf(rows).toLocaleString(), "faint"));
   if (isShortened(value)) return element("span", { className: "chip" }, text);
   const [filter, next] = [exactFilter(name, value), firstPage(place)];
   const isChosen = place.has("where", filter);
@@ -92,25 +112,30 @@ function facet(page, table, name) {
   const output = element("div", { className: "bar" });
   const key = table.foreignKeys.find((it) => it.from.length === 1 && it.from[0] === name);
 
-  /** @type {(limit: number) => Promise<Node[]>} */
-  const read = async (limit) => {
+  /** @type {(limit: number, valuesMax: number) => Promise<Node[]>} */
+  const read = async (limit, valuesMax) => {
     const column = quoted(columnOf(table, name).name);
     const counts = sql`SELECT ${column}, count(*) AS "quire rows", sum(count(*)) OVER () AS "quire total"
       FROM (SELECT t.${column} ${matching(place, table)} LIMIT ${integer(limit)})
-      GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(VALUES_SHOWN + 1)}`;
+      GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(valuesMax + 1)}`;
     const query = sql`SELECT ${column}, "quire rows", ${key ? labelOf(key) : sql`NULL`}, "quire total"
       FROM (${counts}) AS t ORDER BY 2 DESC, 1`;
     const { rows } = (await run(page, [query], { value_limit: 100 })).results[0];
 
-    const parts = rows.slice(0, VALUES_SHOWN).map((row) => valueLink(place, name, row));
-    if (rows.length > VALUES_SHOWN) parts.push(span("and rarer values", "faint"));
+    const parts = rows.slice(0, valuesMax).map((row) => valueLink(place, name, row));
+    if (rows.length > valuesMax) {
+      const more = VALUES_SHOWN.find((number) => number > valuesMax);
+      parts.push(
+        more ? action("More values", output, () => read(limit, more), "quiet") : span("and rarer values", "faint"),
+      );
+    }
     if (rows.length > 0 && numberOf(rows[0][3]) === limit) {
-      const all = action("Count in all rows", output, () => read(-1), "quiet");
+      const all = action("Count in all rows", output, () => read(-1, valuesMax), "quiet");
       parts.push(span(`in the first ${counted(limit, "row")}`, "faint"), all);
     }
     return parts;
   };
-  fill(output, () => read(COUNTED_MAX));
+  fill(output, () => read(COUNTED_MAX, VALUES_SHOWN[0]));
 
   const without = new URLSearchParams(place);
   without.delete("facet", name);
@@ -126,7 +151,7 @@ function facet(page, table, name) {
 function suggested(table, rows) {
   return table.columns.filter(({ name }) => {
     const distinct = new Set(rows.map((row) => JSON.stringify(row.values.get(name)))).size;
-    return distinct > 1 && distinct <= Math.min(VALUES_SHOWN, rows.length / 2);
+    return distinct > 1 && distinct <= Math.min(VALUES_SHOWN[0], rows.length / 2);
   });
 }
 

@@ -1,9 +1,10 @@
-// The conditions for what a user types: comparisons, days, and words in any case.
+// The conditions for what a user types: comparisons, days, and words in any case and with any accents.
 
 /** @import { Column, Table } from "../schema.mjs" */
 /** @import { Sql } from "../sql.mjs" */
 /** @import { Value } from "../values.mjs" */
 
+import { patternOf, plain } from "./patterns.mjs";
 import { holdsText, namingColumns } from "../schema.mjs";
 import { integer, joined, quoted, sql } from "../sql.mjs";
 import { readNumber } from "../values.mjs";
@@ -18,29 +19,19 @@ const DAY_MS = 86_400_000;
 const MILLISECONDS_MIN = 1e11;
 
 /**
- * SQLite's `lower` knows only ASCII. So any other text becomes a pattern with each case of each letter.
+ * @param {Sql} column
  * @param {string} text
+ * @param {"^" | ""} anchor With "^", the value must begin with the text.
  */
-function inAnyCase(text) {
-  const letters = [...text].map((letter) => {
-    const upper = letter.toUpperCase();
-    const cases = [letter, upper, letter.toLowerCase(), upper.toLowerCase(), upper === "Σ" ? "ς" : letter];
-    const distinct = [...new Set(cases.filter((it) => [...it].length === 1))];
-    return distinct.length > 1 || "*?[".includes(letter) ? `[${distinct.join("")}]` : letter;
-  });
-  return letters.join("");
+function contains(column, text, anchor = "") {
+  const place = anchor ? sql`= 1` : sql`> 0`;
+  const pattern = patternOf(text, anchor);
+  if (pattern === null) return sql`instr(lower(${column}), lower(${text})) ${place}`;
+
+  // Most values are ASCII, and `instr` searches those faster than REGEXP does.
+  const isBeyondAscii = sql`length(CAST(${column} AS TEXT)) < octet_length(${column})`;
+  return sql`iif(${isBeyondAscii}, ${column} REGEXP ${pattern}, instr(lower(${column}), ${plain(text)}) ${place})`;
 }
-
-/** @param {string} text */
-const isAscii = (text) => !/[^ -~]/.test(text);
-
-/** @type {(column: Sql, text: string) => Sql} */
-const contains = (column, text) =>
-  isAscii(text) ? sql`instr(lower(${column}), lower(${text})) > 0` : sql`${column} GLOB ${`*${inAnyCase(text)}*`}`;
-
-/** @type {(column: Sql, text: string) => Sql} */
-const startsWith = (column, text) =>
-  isAscii(text) ? sql`instr(lower(${column}), lower(${text})) = 1` : sql`${column} GLOB ${`${inAnyCase(text)}*`}`;
 
 /**
  * `value` is the typed text, or the number that it spells. Most columns may hold either.
@@ -83,7 +74,7 @@ const OPERATORS = {
   "=": equals,
   "≠": (column, value, text) => sql`(${equals(column, value, text)}) IS NOT 1`,
   contains: (column, _, text) => contains(column, text),
-  "starts with": (column, _, text) => startsWith(column, text),
+  "starts with": (column, _, text) => contains(column, text, "^"),
   "<": below(sql`<`),
   "≤": withWholeDay(below(sql`<=`)),
   ">": withWholeDay(above(sql`>`)),

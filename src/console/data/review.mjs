@@ -17,13 +17,13 @@ import {
   failure,
   fill,
   forgetSuccess,
-  link,
   messageOf,
   note,
   reload,
   table as grid,
   warning,
 } from "../dom.mjs";
+import { prepareCommitLink } from "../history/link.mjs";
 import { readSchema } from "../schema.mjs";
 import { joined, quoted, sql } from "../sql.mjs";
 import { counted, difference } from "../values.mjs";
@@ -41,7 +41,7 @@ const ROW_HAS_CHANGED =
  * @property {Statement[]} statements
  * @property {string} verb The text of the button.
  * @property {string} success
- * @property {string} [table] The success then links to the commits of this table.
+ * @property {string} [table] The only table that the statements name.
  * @property {string} mismatch What to say if a statement changes another number of rows.
  */
 
@@ -76,6 +76,8 @@ export function commitButton(
   const write = new Write(database, position, statements);
   const output = element("div");
   let isUnsettled = false;
+  /** @type {(() => HTMLElement) | undefined} */
+  let commitLink;
 
   // Behind the dialog stand the old rows and the filled form, which would tempt the user to write again.
   const onClose = () => {
@@ -87,6 +89,8 @@ export function commitButton(
     forgetSuccess();
     isUnsettled = true;
     output.closest("dialog")?.addEventListener("close", onClose);
+    // A repeat may find that the first attempt has committed.
+    commitLink ??= await prepareCommitLink({ database, caller }, table);
     try {
       await write.send();
     } catch (error) {
@@ -101,12 +105,7 @@ export function commitButton(
       ];
     }
     isUnsettled = false;
-    const hasHistory = table !== undefined && caller.roles[database] === "admin";
-    announce(
-      success,
-      "good",
-      ...(hasHistory ? [" ", link("Show its commit", { page: "History", database, table })] : []),
-    );
+    announce(success, "good", commitLink());
     if (!signal.aborted) reload();
     return [];
   };

@@ -5,9 +5,11 @@
 /** @import { Row } from "./paging.mjs" */
 /** @import { Schema, Table } from "../schema.mjs" */
 
+import { addressOf, showAddress } from "./address.mjs";
 import { run } from "../api.mjs";
 import { action, bar, dialog, element, fill, link, span, table as grid } from "../dom.mjs";
 import { deletion, hasKey, insertion, update } from "./edits.mjs";
+import { addLinkCounts } from "./facets.mjs";
 import { field } from "./field.mjs";
 import { placeOfRows } from "./filters.mjs";
 import { selectRows, toRow, valuesOf } from "./paging.mjs";
@@ -67,17 +69,19 @@ function changedValues(fields) {
 }
 
 /**
- * @param {string} database
+ * @param {Page} page
  * @param {Schema} schema
  * @param {Table} table
  * @param {Pick<Row, "values">} row
  */
-function referrers(database, schema, table, row) {
+function referrers(page, schema, table, row) {
   const links = schema.foreignKeys.flatMap(({ child, from, parent, to }) => {
-    const place = parent === table && placeOfRows(database, child, from, valuesOf(row, to));
-    return place ? [link(`${child.name} by ${from.join(", ")}`, place, { className: "chip" })] : [];
+    const place = parent === table && placeOfRows(page.database, child, from, valuesOf(row, to));
+    if (!place) return [];
+    return [{ table: child, place, item: link(`${child.name} by ${from.join(", ")}`, place, { className: "chip" }) }];
   });
-  return links.length > 0 ? [bar(span("Rows that refer to it", "faint"), ...links)] : [];
+  addLinkCounts(page, links);
+  return links.length > 0 ? [bar(span("Rows that refer to it", "faint"), ...links.map(({ item }) => item))] : [];
 }
 
 /**
@@ -108,7 +112,7 @@ function reviewButton(fields, output, start) {
  */
 export function openRow(page, schema, table, listed) {
   const content = element("div", { className: "stack" });
-  dialog(page.main, `Row of ${table.name}`, content);
+  const opened = dialog(page.main, `Row of ${table.name}`, content);
   if (table.key.length === 0) {
     return content.append(
       grid(
@@ -119,11 +123,24 @@ export function openRow(page, schema, table, listed) {
     );
   }
 
+  const closing = new AbortController();
+  opened.addEventListener("close", () => closing.abort());
+  // A saved edit builds the page again before the dialog reports its end. The row must not open then.
+  page.signal.addEventListener("abort", () => closing.abort(), { signal: closing.signal });
+
+  const address = addressOf(table, listed);
+  if (address !== null) {
+    showAddress(page.place, address, closing.signal);
+    const place = { page: "Data", database: page.database, table: table.name, row: address };
+    opened.querySelector("h2")?.after(link("Link to this row", place, { className: "end" }));
+  }
+
   fill(content, async () => {
     const row = await readRow(page, schema, table, listed);
     const isEditable = mayEdit(page, table);
     const fields = table.columns.map((it) => field(it, row.values.get(it.name) ?? null, isEditable && !it.isGenerated));
-    const parts = [...referrers(page.database, schema, table, row), ...fields.map((it) => it.element)];
+    const children = referrers({ ...page, signal: closing.signal }, schema, table, row);
+    const parts = [...children, ...fields.map((it) => it.element)];
     if (!isEditable) return parts;
 
     const output = element("div");

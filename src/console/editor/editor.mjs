@@ -22,6 +22,7 @@ import {
   tableList,
 } from "../dom.mjs";
 import { exportButtons, readWhole } from "../export.mjs";
+import { prepareCommitLink } from "../history/link.mjs";
 import { Parameters } from "./parameters.mjs";
 import { readSchema } from "../schema.mjs";
 import { Sql, sql, tokens } from "../sql.mjs";
@@ -151,6 +152,10 @@ async function runOnce(page, { text, args }) {
   }
 }
 
+/** @param {Result} result */
+const hasWritten = (result) =>
+  result.total_changes > 0 || /^(CREATE|ALTER|DROP)$/i.test(tokens(result.statement).at(0) ?? "");
+
 /**
  * @param {Page} page
  * @param {AbortSignal} signal
@@ -159,6 +164,7 @@ async function runOnce(page, { text, args }) {
 async function execute(page, signal, typed) {
   const { text, args } = typed;
   remember(page.database, text);
+  const commitLink = isOneQuery(text) ? null : await prepareCommitLink(page);
   const began = performance.now();
   const { results } = await runOnce({ ...page, signal }, typed).catch((error) => {
     if (error instanceof Problem && error.code === "KEY_FORGOTTEN") throw error;
@@ -170,7 +176,9 @@ async function execute(page, signal, typed) {
   });
   const took = duration((performance.now() - began) / 1000);
   const query = results.length === 1 && results[0].changes === null ? new Sql([text], args) : null;
-  return [note(`${counted(results.length, "statement")} in ${took}`), ...showResults(page, results, query)];
+  const outcome = note(`${counted(results.length, "statement")} in ${took}`);
+  if (commitLink && results.some(hasWritten)) outcome.append(commitLink());
+  return [outcome, ...showResults(page, results, query)];
 }
 
 /**

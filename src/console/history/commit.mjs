@@ -10,10 +10,10 @@ import { bar, button, dialog, element, fill, heading, note, span, table, warning
 import { presentParents } from "./parents.mjs";
 import { checked, showBlocked, showTriggers, sortOut } from "./rehearsal.mjs";
 import { commitButton, sqlText } from "../data/review.mjs";
-import { readSchema } from "../schema.mjs";
+import { primaryKey, readSchema } from "../schema.mjs";
 import { distinctChanges, writesAfter } from "./triggers.mjs";
 import { countersOf, obstacle, ownTables, partsOf, undoing } from "./undo.mjs";
-import { counted, difference, time } from "../values.mjs";
+import { counted, difference, isSame, time } from "../values.mjs";
 
 /** @typedef {{ rowid: number | string | null, before: Value[] | null, after: Value[] | null }} RowChange */
 /** @typedef {{ inserted: number, updated: number, deleted: number }} Counts */
@@ -42,16 +42,42 @@ export function countsOf(change) {
     .map((kind) => span(`${change[kind].toLocaleString()} ${kind}`, BADGES[kind]));
 }
 
-/** @param {TableChange} change */
-function rowsOf(change) {
-  const rows = change.rows.slice(0, ROWS_SHOWN).map(({ before, after }) => {
+/**
+ * Returns the places of the columns: the key, then those that have changed, then the rest. In a wide
+ * table, a change could otherwise lie beyond the right edge.
+ * @param {string[]} columns
+ * @param {string[]} key
+ * @param {RowChange[]} rows
+ */
+function columnOrder(columns, key, rows) {
+  const changed = [...columns.keys()].filter((at) =>
+    rows.some(({ before, after }) => before && after && !isSame(before[at], after[at])),
+  );
+  return [...new Set([...key.map((name) => columns.indexOf(name)), ...changed, ...columns.keys()])];
+}
+
+/**
+ * @param {Schema} schema
+ * @param {TableChange} change
+ */
+function rowsOf(schema, change) {
+  const listed = change.rows.slice(0, ROWS_SHOWN);
+  // The table may have been dropped or altered since the commit.
+  const current = schema.tables.find(({ name }) => name === change.name);
+  const key = (current ? primaryKey(current) : []).filter((name) => change.columns.includes(name));
+  const showsRowid = key.length === 0 && listed.every(({ rowid }) => rowid !== null);
+  const order = columnOrder(change.columns, key, listed);
+
+  const names = [...(showsRowid ? ["rowid"] : []), ...order.map((at) => change.columns[at])];
+  const rows = listed.map(({ rowid, before, after }) => {
     const kind = before && after ? "updated" : before ? "deleted" : "inserted";
-    return [span(kind, BADGES[kind]), ...change.columns.map((_, at) => difference(before?.[at], after?.[at]))];
+    const values = order.map((at) => difference(before?.[at], after?.[at]));
+    return [span(kind, BADGES[kind]), ...(showsRowid ? [span(String(rowid), "number")] : []), ...values];
   });
   const hidden = change.inserted + change.updated + change.deleted - rows.length;
   return [
     bar(heading(change.name), ...countsOf(change)),
-    ...(rows.length > 0 ? [table(["", ...change.columns], rows, "rows")] : []),
+    ...(rows.length > 0 ? [table(["", ...names], rows, "rows")] : []),
     ...(hidden > 0 ? [note(`Not shown: ${counted(hidden, "row")}.`)] : []),
   ];
 }
@@ -233,7 +259,7 @@ export async function commit(page) {
     title,
     ...(why ? [warning(`The console cannot undo this commit, because ${why}.`)] : []),
     ...(found.sql ? [element("pre", {}, found.sql)] : []),
-    ...ownTables(found).flatMap(rowsOf),
+    ...ownTables(found).flatMap((change) => rowsOf(schema, change)),
     ...advice,
   ];
 }

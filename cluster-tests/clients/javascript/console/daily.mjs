@@ -73,7 +73,7 @@ async function facetsAndCountsLeadToRows() {
   await cell('JSONB {"tags":[1,"a\\"b"]}');
   await follow("Count by plan");
   await leave(() => input("Count by").selectOption("team"));
-  await follow("Zürich 5");
+  await follow("1 · Zürich 5");
   await sees("pro 4");
   await look("facets");
   await follow("team 1");
@@ -314,6 +314,8 @@ async function anEditLinksToItsCommit() {
   await press("Review…");
   await leave(() => press("Save"));
   await follow("Show its commit");
+  await cell("Zürich → Bern");
+  await visit({ page: "History", table: "team" });
   assert.match(await main.locator("tbody tr").first().innerText(), /team\s+1 updated/);
   await look("history-of-a-table");
 }

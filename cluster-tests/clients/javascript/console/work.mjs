@@ -51,7 +51,7 @@ async function findInvoices() {
   await leave(() => page.keyboard.press("Enter"));
   assert.deepEqual(await column(1), ["23"]);
   await openRow();
-  await follow("Invoice by CustomerId");
+  await follow(`Invoice by CustomerId ${(await sql(INVOICES)).length}`);
   assert.deepEqual(
     await column(1),
     (await sql(INVOICES)).map(([id]) => String(id)),

@@ -86,6 +86,15 @@ async fn rows_are_found_and_a_mistake_is_undone_in_a_database_in_use() -> Result
     succeed(&mut browser("daily.mjs", &format!("http://{}", cluster.address(1)))).await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(any(lacks = "chromium", lacks = "javascript"), ignore = "needs chromium and javascript")]
+async fn a_user_sees_the_change_the_name_and_the_row_that_they_look_for() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    control(cluster.dir(1), "database create shop")?;
+    control(cluster.dir(1), &format!("archive on shop {}", cluster.scratch("archive")))?;
+    succeed(&mut browser("finding.mjs", &format!("http://{}", cluster.address(1)))).await
+}
+
 fn bytes_read_by_this_thread() -> Result<u64> {
     let counters = fs::read_to_string("/proc/thread-self/io")?;
     Ok(counters.lines().find_map(|line| line.strip_prefix("rchar: ")).context("rchar")?.parse()?)
