@@ -18,7 +18,7 @@ DATABASE = "peers"
 PAUSE_SECONDS = 0.1
 
 # "new" opens a new connection for each write, and "events" appends over HTTP.
-OURS = ["rust", "go", "go-new", "go-events", "python", "python-new", "python-events", "command"]
+OURS = ["rust", "go", "go-new", "go-events", "python", "python-new", "python-events", "javascript", "command"]
 # These must reach the new leader, but have no time limit.
 RELEASED = ["python-0.16", "go-dqlite"]
 NAMES = [*OURS, *failover_proxies.NAMES, *RELEASED]
@@ -56,6 +56,8 @@ class Programs:
                 return [*python, "sql", url]
             case "python", _, kind:
                 return [*python, kind, url]
+            case "javascript", _, _:
+                return ["node", ROOT / "benches/writers/writer.mjs", url]
             case "command", _, _:
                 return [*python, "command", self.quire, "sql", "--server", members, DATABASE]
         return [*python, "http", f"http://{proxy_ip}:{failover_proxies.port(name)}/db/{DATABASE}/query"]

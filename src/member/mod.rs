@@ -48,6 +48,7 @@ pub use facade::Member;
 pub(crate) use facade::MemberParts;
 pub use failure::Failure;
 pub(crate) use leader::Leadership;
+pub(crate) use leader::drain::OpenTransaction;
 pub(crate) use releases::Release;
 pub use session::Session;
 

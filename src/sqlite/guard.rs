@@ -230,6 +230,8 @@ struct SeenByAuthorizer {
     needed: AtomicPermission,
     /// Set if there was a [`written_table`] since the statement began.
     writes_main: AtomicBool,
+    /// Set if the statement has named a table or a view to create in `main`.
+    names_new_table: AtomicBool,
     /// Set, and never cleared, once a statement that writes keys was prepared.
     writes_keys: AtomicBool,
 }
@@ -316,6 +318,7 @@ impl Guard {
     pub(crate) fn begin(&self) {
         self.seen.needed.set(Permission::Read);
         self.seen.writes_main.store(false, Ordering::Relaxed);
+        self.seen.names_new_table.store(false, Ordering::Relaxed);
         if self.has_notes() {
             self.note(|notes| *notes = Notes::default());
             self.seen.noted.store(false, Ordering::Relaxed);
@@ -380,7 +383,7 @@ impl Guard {
         }
         let needed = match writes_reserved(&context.action, context.database_name) {
             true => Permission::Node,
-            false => needed_for(context),
+            false => self.needed_to_create(context).unwrap_or_else(|| needed_for(context)),
         };
         self.seen.needed.set(needed.max(self.seen.needed.get()));
         if let Some(table) = written_table(context) {
@@ -409,6 +412,24 @@ impl Guard {
                 });
                 Authorization::Deny
             }
+        }
+    }
+
+    /// With IF NOT EXISTS, a statement may create nothing. SQLite reports a new table before it
+    /// looks for the name, so the role is needed only when it goes on to fill the table's row in
+    /// `sqlite_master`.
+    fn needed_to_create(&self, context: &AuthContext<'_>) -> Option<Permission> {
+        let names_new_table = &self.seen.names_new_table;
+        match context.action {
+            _ if context.database_name != Some("main") => None,
+            AuthAction::CreateTable { .. } | AuthAction::CreateView { .. } => {
+                names_new_table.store(true, Ordering::Relaxed);
+                Some(Permission::Read)
+            }
+            AuthAction::Update { table_name: "sqlite_master", .. } => {
+                names_new_table.load(Ordering::Relaxed).then_some(Permission::Schema)
+            }
+            _ => None,
         }
     }
 

@@ -3,7 +3,7 @@
 import process from "node:process";
 import { createInterface } from "node:readline";
 
-import { retrying } from "./retrying.mjs";
+import { retrying } from "@quire/client";
 
 const { ADDRESS, DATABASE, DRIVER } = process.env;
 const urlOf = (scheme) => `${scheme}://${ADDRESS}/db/${DATABASE}/`;

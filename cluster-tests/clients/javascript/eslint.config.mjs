@@ -2,6 +2,6 @@ import js from "@eslint/js";
 
 export default [
   js.configs.recommended,
-  // tsc knows the browser's names, and checks them.
-  { files: ["src/**/*.mjs"], rules: { "no-undef": "off" } },
+  // tsc knows the global names, and checks them.
+  { files: ["src/**/*.mjs", "clients/javascript/src/*.mjs", "benches/*.mjs"], rules: { "no-undef": "off" } },
 ];

@@ -9,7 +9,7 @@ import process from "node:process";
 
 import { createClient } from "@libsql/client/http";
 
-import { retrying } from "./retrying.mjs";
+import { retrying } from "@quire/client";
 
 const [url, scenario] = process.argv.slice(2);
 const WORKERS = 4;

@@ -1,4 +1,4 @@
-//! Lets the clients' open transactions end before a stopping leader hands over.
+//! Lets the clients' open transactions end before a member stops, or a stopping leader hands over.
 //!
 //! A handover loses each open transaction, and most clients must report that to their program. But
 //! they can repeat a BEGIN on the next leader. So new transactions wait until the handover is over.
@@ -41,16 +41,21 @@ impl Drop for OpenTransaction {
 impl Member {
     /// Waits for the end of a drain, and counts a new transaction.
     pub(crate) async fn enter_transaction(&self) -> OpenTransaction {
-        let Transactions { entrance, open } = &self.leader.transactions;
-        let _passing = entrance.read().await;
+        let _passing = self.leader.transactions.entrance.read().await;
+        self.count_transaction()
+    }
+
+    /// Counts a transaction that is open already.
+    pub(crate) fn count_transaction(&self) -> OpenTransaction {
+        let open = &self.leader.transactions.open;
         open.fetch_add(1, Ordering::Relaxed);
         OpenTransaction(open.clone())
     }
 
     /// Waits until no client has a transaction, at most for [`DRAIN_MAX`]. New transactions wait
-    /// until the result is dropped. Does nothing if this node has no leadership to hand over.
+    /// until the result is dropped. Does nothing if this node is alone.
     pub(crate) async fn drain_transactions(&self) -> Option<RwLockWriteGuard<'_, ()>> {
-        if self.leading_term().is_err() || self.leader.shared.others().is_empty() {
+        if self.leader.shared.others().is_empty() {
             return None;
         }
 

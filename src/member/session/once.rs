@@ -81,6 +81,14 @@ impl Session {
         Ok(())
     }
 
+    /// Gives the id of [`Session::set_request`] to the transaction that is open already, with its
+    /// outcome. If the id is stored by then, the COMMIT fails.
+    pub(crate) fn identify_transaction(&mut self, outcome: &[u8]) {
+        if let Some(request) = self.request.take().filter(|_| self.in_transaction()) {
+            self.once = Some(OnceTransaction { request, outcome: Some(outcome.to_vec()) });
+        }
+    }
+
     /// Sets the counters, such as `last_insert_rowid()`, as if `sql` had run in this session. `ran`
     /// is its stored result.
     pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {

@@ -122,6 +122,7 @@ fn filtered(sql: &str) -> Option<String> {
     }
 
     let mut is_read = [false; LISTS.len()];
+    let mut has_arguments = [false; LISTS.len()];
     let mut needs_rowid = false;
     let mut before = "";
     for (at, token) in words.iter().enumerate() {
@@ -131,19 +132,15 @@ fn filtered(sql: &str) -> Option<String> {
         }
         needs_rowid |= word.eq_ignore_ascii_case("rowid");
         if let Some(list) = LISTS.iter().position(|(list, _)| list.eq_ignore_ascii_case(&word)) {
-            let is_other = match &words[at + 1..] {
-                ["(", ..] => true,
-                [next, after, ..] => {
-                    is_any(next, &["AS"]) && is_any(after, &["(", "NOT", "MATERIALIZED"])
-                }
-                _ => false,
-            };
-            // A name with a schema, or with arguments, means the table itself. A query may also
-            // define the name.
-            if before == "." || is_other {
+            let is_defined = matches!(&words[at + 1..], [next, after, ..]
+                if is_any(next, &["AS"]) && is_any(after, &["(", "NOT", "MATERIALIZED"]));
+            // A name with a schema means the table itself. A query may also define the name.
+            if before == "." || is_defined {
                 return None;
             }
             is_read[list] = true;
+            // A filter takes no arguments, so this list stays as it is.
+            has_arguments[list] |= words.get(at + 1) == Some(&"(");
         }
         before = token;
     }
@@ -156,8 +153,8 @@ fn filtered(sql: &str) -> Option<String> {
         let is_shown = is_shown(column, sql);
         format!("{list} AS NOT MATERIALIZED (SELECT {columns} FROM main.{list} WHERE {is_shown})")
     };
-    let read = LISTS.iter().zip(is_read).filter(|(_, is_read)| *is_read);
-    let filters: Vec<String> = read.map(|(list, _)| filter(list)).collect();
+    let read = (0..LISTS.len()).filter(|at| is_read[*at] && !has_arguments[*at]);
+    let filters: Vec<String> = read.map(|at| filter(&LISTS[at])).collect();
     if filters.is_empty() {
         return None;
     }

@@ -488,6 +488,11 @@ impl ClientSession {
         self.session.set_outcome(outcome)
     }
 
+    pub(crate) fn identify_transaction(&mut self, once: Once, outcome: &[u8]) {
+        self.set_request_id(Some(once));
+        self.session.identify_transaction(outcome);
+    }
+
     pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
         self.session.count_stored(sql, ran);
     }

@@ -15,6 +15,7 @@ const REPLACEABLE: u8 = 1;
 const IN_TRANSACTION: u8 = 2;
 const HAS_COUNTERS: u8 = 4;
 const HAS_CHOSEN_KEYS: u8 = 8;
+const COMMIT_TAKES_KEY: u8 = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Carried {
@@ -25,6 +26,9 @@ pub(super) struct Carried {
     pub has_counters: bool,
     /// Set if the client has itself turned foreign keys on.
     pub has_chosen_keys: bool,
+    /// Set if only a COMMIT can store the open transaction, and would store its request's key with
+    /// it. That is not so after an opening SAVEPOINT, or on a member of 0.17.
+    pub commit_takes_key: bool,
     /// [`Setting::bit`] of each setting that differs from its default.
     settings: u8,
 }
@@ -35,7 +39,8 @@ impl Carried {
         let flags = bit(!self.is_irreplaceable, REPLACEABLE)
             | bit(self.in_transaction, IN_TRANSACTION)
             | bit(self.has_counters, HAS_COUNTERS)
-            | bit(self.has_chosen_keys, HAS_CHOSEN_KEYS);
+            | bit(self.has_chosen_keys, HAS_CHOSEN_KEYS)
+            | bit(self.commit_takes_key, COMMIT_TAKES_KEY);
         [flags, self.settings]
     }
 
@@ -45,6 +50,7 @@ impl Carried {
             in_transaction: flags & IN_TRANSACTION != 0,
             has_counters: flags & HAS_COUNTERS != 0,
             has_chosen_keys: flags & HAS_CHOSEN_KEYS != 0,
+            commit_takes_key: flags & COMMIT_TAKES_KEY != 0,
             settings,
         }
     }

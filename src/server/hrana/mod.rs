@@ -9,12 +9,16 @@
 //! | `dialect` | libSQL's own SQL |
 //! | `run` | executes the requests, and writes the answers |
 //! | `repeat` | which requests a follower may send again |
+//! | `keys` | the header `Idempotency-Key` |
+//! | `relayed` | notes the transactions that run through a follower |
 //! | `requests` | the routes over HTTP |
 //! | `socket` | the WebSocket |
 
 mod carried;
 mod dialect;
+mod keys;
 mod messages;
+mod relayed;
 mod repeat;
 mod requests;
 mod run;

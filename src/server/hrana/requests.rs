@@ -9,17 +9,18 @@ use axum::extract::State;
 use axum::response::Response;
 use futures::FutureExt as _;
 
+use super::keys::{Keyed, executed};
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
-use super::repeat;
 use super::run::{self, Run};
 use super::streams::{Baton, Stream, StreamEnd, Streams};
+use super::{relayed, repeat};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
     Answer, JSON, NOT_LEADER, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST, typed,
 };
 use crate::server::http::relay::forward::Unanswered;
 use crate::server::http::relay::repeat::Repeat;
-use crate::server::http::request::HttpRequest;
+use crate::server::http::request::{HttpRequest, KEY_HEADER};
 use crate::server::http::statement::JsonSession;
 use quire_base::sql::{self, Control};
 
@@ -38,19 +39,19 @@ pub(in crate::server) async fn pipeline(
     let only_closes = closes && pipeline.requests.len() == 1;
     let judge = || repeat::of_pipeline(&pipeline);
     let surely_ends = closes && !may_refuse_close(&pipeline);
-    let commits = || has_commit(&pipeline);
+    let controls = || Controls::of(pipeline.statements());
     let wanted = Wanted {
         baton: baton.as_ref(),
         only_closes,
         closes: surely_ends,
         judge: &judge,
-        commits: &commits,
+        controls: &controls,
     };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
         async move { run.pipeline(&pipeline, out).await }
     });
-    match (answer.await, &baton) {
+    let answer = match (answer.await, &baton) {
         (Err(problem), _) if only_closes && problem.code != "BATON_INVALID" => {
             Ok(typed(JSON, CLOSED))
         }
@@ -58,28 +59,54 @@ pub(in crate::server) async fn pipeline(
             Ok(fail_each(&call, &pipeline, baton, &problem))
         }
         (answer, _) => answer,
-    }
+    };
+    relayed::follow(&call, baton.as_ref(), surely_ends, answer).await
 }
 
 /// True when a failed COMMIT would keep the stream open, so that even a new stream needs a baton.
 fn may_refuse_close(pipeline: &Pipeline) -> bool {
     pipeline.requests.iter().any(|request| request.kind == RequestKind::GetAutocommit)
-        && has_commit(pipeline)
+        && Controls::of(pipeline.statements()).has_commit
 }
 
-fn has_commit(pipeline: &Pipeline) -> bool {
-    pipeline.statements().any(is_commit)
+/// How the statements of a request end a transaction.
+#[derive(Clone, Copy, Default)]
+struct Controls {
+    has_commit: bool,
+    has_rollback: bool,
+    has_other_statement: bool,
 }
 
-fn is_commit(statement: &str) -> bool {
-    sql::control(statement) == Some(Control::Commit)
+impl Controls {
+    fn of<'a>(statements: impl Iterator<Item = &'a str>) -> Controls {
+        let mut controls = Controls::default();
+        for statement in statements {
+            match sql::control(statement) {
+                Some(Control::Commit) => controls.has_commit = true,
+                Some(Control::Rollback) => controls.has_rollback = true,
+                _ => controls.has_other_statement = true,
+            }
+        }
+        controls
+    }
+
+    fn may_store(self) -> bool {
+        self.has_commit || self.has_other_statement
+    }
+
+    fn only_commits(self) -> bool {
+        self.has_commit && !self.has_rollback && !self.has_other_statement
+    }
 }
 
 /// True when the request failed because its stream or its leader was lost.
 fn is_loss(call: &HttpRequest, problem: &Problem) -> bool {
-    // The member that has forwarded a request looks for the leader itself.
-    [OUTCOME_UNKNOWN, STREAM_EXPIRED, TRANSACTION_LOST].contains(&problem.code)
-        || problem.code == NOT_LEADER && !call.is_forwarded
+    // A client with a key sends the request again, and the member that has forwarded a request looks
+    // for the leader itself.
+    let has_key = call.header(KEY_HEADER).is_some();
+    [STREAM_EXPIRED, TRANSACTION_LOST].contains(&problem.code)
+        || problem.code == OUTCOME_UNKNOWN && !has_key
+        || problem.code == NOT_LEADER && !has_key && !call.is_forwarded
 }
 
 /// Answers each request with `problem`, and gives a baton for a new stream. After any status but
@@ -97,7 +124,9 @@ fn fail_each(
         !matches!(last.and_then(sql::control), Some(Control::Commit | Control::Rollback));
     let error = serde_json::json!({ "type": "error", "error": problem }).to_string();
     let results = vec![error.as_str(); pipeline.requests.len()].join(",");
-    let baton = Baton::without_stream(call.member().id(), carried);
+    // No member has the id 0, so later requests also get TRANSACTION_LOST.
+    let node = if problem.code == TRANSACTION_LOST { 0 } else { call.member().id() };
+    let baton = Baton::without_stream(node, carried);
     typed(JSON, format!(r#"{{"results":[{results}],"baton":"{baton}","base_url":null}}"#))
 }
 
@@ -110,19 +139,20 @@ pub(in crate::server) async fn cursor(
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
     let judge = || repeat::of_cursor(&cursor);
     let steps = &cursor.batch.steps;
-    let commits = || steps.iter().filter_map(|step| step.stmt.sql.as_deref()).any(is_commit);
+    let controls =
+        || Controls::of(steps.iter().map(|step| step.stmt.sql.as_deref().unwrap_or_default()));
     let wanted = Wanted {
         baton: baton.as_ref(),
         only_closes: false,
         closes: false,
         judge: &judge,
-        commits: &commits,
+        controls: &controls,
     };
     let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();
         async move { run.cursor(&cursor.batch, out).await }
     });
-    answer.await
+    relayed::follow(&call, baton.as_ref(), false, answer.await).await
 }
 
 /// Serves `v1/execute` and `v1/batch`: one request on a stream of its own.
@@ -133,8 +163,8 @@ pub(in crate::server) async fn single(
     call.admit().await?;
     let single: Arc<Single> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);
-    let wanted =
-        Wanted { baton: None, only_closes: false, closes: true, judge: &judge, commits: &|| false };
+    let controls = &Controls::default;
+    let wanted = Wanted { baton: None, only_closes: false, closes: true, judge: &judge, controls };
     let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
@@ -151,8 +181,7 @@ struct Wanted<'a> {
     closes: bool,
     /// Says whether the request may be sent again, if it runs on a new stream.
     judge: &'a (dyn Fn() -> Repeat + Sync),
-    /// Says whether the request may be the repeat of a COMMIT whose answer was lost.
-    commits: &'a (dyn Fn() -> bool + Sync),
+    controls: &'a (dyn Fn() -> Controls + Sync),
 }
 
 /// Answers with `work` on the wanted stream, or has the stream's member answer. If the stream is
@@ -169,16 +198,25 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         let (call, work) = (call.clone(), &work);
         respond(content_type, move |out| work(run, out).inspect(move |_| drop(call)))
     };
+    let keyed = Keyed::of(call, wanted.baton, wanted.judge)?;
+    // The key tells the outcome of a lost transaction, so its stream's member need not be asked.
+    let decides =
+        keyed.as_ref().filter(|it| it.is_in_transaction() && (wanted.controls)().may_store());
+
     let mut gone = None;
     if let Some(baton) = wanted.baton {
         let end = if baton.node == call.member().id() {
-            match Box::pin(streams.take(&call.client, baton, wanted.only_closes)).await? {
+            let has_key = call.header(KEY_HEADER).is_some()
+                && (keyed.is_some() || !baton.carried.in_transaction);
+            match Box::pin(streams.take(&call.client, baton, wanted.only_closes, has_key)).await? {
                 Ok(mut stream) => {
                     stream.session.serve(call);
-                    return answer(Run::new(stream, false)).await;
+                    return answer(Run::new(stream, false).with_key(keyed.clone())).await;
                 }
                 Err(end) => end,
             }
+        } else if decides.is_some() {
+            StreamEnd::LeaderChanged
         } else {
             match Box::pin(call.forward(call.recipient(baton.node))).await {
                 Ok(answer) => return Ok(answer),
@@ -189,25 +227,42 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         };
         // Only this member knows that the baton was used. The next leader would report a rollback.
         let must_tell_doubt = end == StreamEnd::AnswerLost
+            && decides.is_none()
             && call.member().leading_term().is_err()
-            && (wanted.commits)();
+            && (wanted.controls)().has_commit;
         if wanted.only_closes || must_tell_doubt {
             return Err(end.problem());
         }
         gone = Some((baton.carried, end));
     }
+
     let here = || async {
         let session =
             JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
         let ticket = (!wanted.closes).then(|| streams.reserve(&call.client)).transpose()?;
         let mut stream = Stream::new(session, ticket);
-        if let Some((carried, end)) = gone {
-            Box::pin(stream.replace(carried, end)).await?;
+        match (gone, decides) {
+            (Some((carried, end)), Some(keyed)) => {
+                if !Box::pin(keyed.is_stored()).await? {
+                    return Err(end.not_stored());
+                }
+                if !(wanted.controls)().only_commits() {
+                    return Err(executed());
+                }
+                Box::pin(stream.replace_committed(carried, end)).await?;
+            }
+            (Some((carried, end)), None) => Box::pin(stream.replace(carried, end)).await?,
+            (None, _) => {}
         }
         stream.session.serve(call);
-        answer(Run::new(stream, true)).await
+        let unused_key = keyed.clone().filter(|it| !it.is_in_transaction());
+        answer(Run::new(stream, true).with_key(unused_key)).await
     };
-    // A baton works once, and its stream has state that the request does not show.
-    let judge = || if wanted.baton.is_some() { Repeat::Never } else { (wanted.judge)() };
+    let judge = || match &keyed {
+        // A baton works once, and its stream has state that the request does not show.
+        _ if wanted.baton.is_some() => Repeat::Never,
+        Some(keyed) => keyed.repeat(),
+        None => (wanted.judge)(),
+    };
     if call.is_local() { here().await } else { call.at_leader_repeating(judge, here).await }
 }

@@ -20,7 +20,9 @@ use crate::member::session::Answer;
 use crate::server::client::lone::unused::Unused;
 use crate::server::client::{Client, ClientError};
 use crate::server::http::output::Output;
-use crate::server::http::problem::{NOT_LEADER, Problem, STREAM_EXPIRED};
+use crate::server::http::problem::{
+    KEY_FORGOTTEN, KEY_INVALID, NOT_LEADER, Problem, STREAM_EXPIRED,
+};
 use crate::server::http::sink::{JsonSink, RowForm};
 use crate::server::http::statement::{bind, changes, check_all_bound, check_script};
 use crate::sqlite::{Ran, Value, json};
@@ -29,6 +31,7 @@ use quire_base::sql::{self, Control, Verb};
 
 use super::carried::{Carried, reads_counters};
 use super::dialect::{AlterColumn, for_sqlite};
+use super::keys::Keyed;
 use super::messages::{Batch, Pipeline, RequestKind, Single, Stmt, StreamRequest};
 use super::streams::{Baton, Stream, StreamEnd, Ticket};
 
@@ -49,6 +52,7 @@ pub(super) struct Run {
     has_asked_autocommit: bool,
     /// Statements that could have no effect, because this request closes the stream.
     unused: Unused,
+    keyed: Option<Box<Keyed>>,
 }
 
 /// Place of a statement's result in the answer.
@@ -80,7 +84,13 @@ impl Run {
             failed_commit: None,
             has_asked_autocommit: false,
             unused: Unused::default(),
+            keyed: None,
         }
+    }
+
+    pub(super) fn with_key(mut self, keyed: Option<Keyed>) -> Run {
+        self.keyed = keyed.and_then(|keyed| keyed.serve(&mut self.stream.session));
+        self
     }
 
     pub(super) async fn pipeline(
@@ -134,6 +144,7 @@ impl Run {
         let mut early = self.stream.state();
         early.is_irreplaceable |= !keeps_state;
         early.has_counters = true;
+        early.commit_takes_key &= keeps_state;
         out.bytes.extend(if stays_blank { NO_BATON.into() } else { self.first_line(early) });
         let first_line = out.bytes.len();
         self.announce_batch(batch);
@@ -272,13 +283,17 @@ impl Run {
         Err(self.fail(problem))
     }
 
-    /// Releases the answers, and stores what the request has said about foreign keys. A failure
-    /// breaks the stream.
+    /// Releases the answers, settles the request's key, and stores what the request has said about
+    /// foreign keys. A failure breaks the stream.
     async fn conclude(&mut self, out: &Output) -> Result<(), Problem> {
         if self.broken.is_some() {
             return Ok(());
         }
         self.release_answers(out).await?;
+        if let Some(keyed) = self.keyed.take() {
+            let settled = Box::pin(keyed.conclude(&mut self.stream.session)).await;
+            settled.map_err(|problem| self.fail(problem))?;
+        }
         let stored = self.stream.session.store_keys().await;
         // libSQL's clients show the code only with status 400.
         stored.map_err(|problem| self.fail(Problem { status: StatusCode::BAD_REQUEST, ..problem }))
@@ -286,8 +301,8 @@ impl Run {
 
     /// Breaks the stream. Returns the error for the client.
     fn fail(&mut self, mut problem: Problem) -> Problem {
-        if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
-            // That status says that nothing was executed.
+        let says_not_executed = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::GONE];
+        if self.has_committed && says_not_executed.contains(&problem.status) {
             problem = unknown(&problem.message);
         } else if !self.is_new && problem.code == NOT_LEADER {
             // That code would repeat the request on a stream without this one's state.
@@ -306,6 +321,10 @@ impl Run {
         };
         if !is_lost {
             let mut problem = self.stream.session.problem(failure);
+            // An error of the key is one of the whole request.
+            if [KEY_FORGOTTEN, KEY_INVALID].contains(&problem.code) {
+                return self.fail(problem);
+            }
             if problem.code == "SQLITE_AUTH" && self.stream.session.session.is_read_only() {
                 problem.message += " (a READONLY transaction has only the role read)";
             }
@@ -467,6 +486,10 @@ impl Run {
             let refusal = Box::pin(self.stream.session.refusal_of_unused(sql)).await;
             refusal.map_err(|failure| self.explain(failure, out))?.map_or(Ok(()), Err)?;
         }
+        if let Some(keyed) = &mut self.keyed {
+            let stored = Box::pin(keyed.before(&mut self.stream.session, sql)).await;
+            stored.map_err(|problem| self.fail(problem))?;
+        }
         let session = &mut self.stream.session;
         let answer = match AlterColumn::parse(sql) {
             Some(alter) => Box::pin(alter.run(session))
@@ -485,9 +508,11 @@ impl Run {
         let is_in_doubt = lost == Some(StreamEnd::AnswerLost);
         let awaits_end =
             in_transaction && (is_in_doubt || sql::control(sql) != Some(Control::Commit));
+        stream.carried.commit_takes_key &= in_transaction;
         stream.lost = lost.filter(|_| awaits_end || stream.carried.is_irreplaceable);
         if answer.is_ok() {
             stream.carried.follow(sql, in_transaction);
+            stream.carried.commit_takes_key |= sql::control(sql) == Some(Control::Begin);
             stream.carried.has_chosen_keys = stream.session.session.has_chosen_foreign_keys();
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }

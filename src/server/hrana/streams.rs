@@ -8,6 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -147,6 +148,14 @@ impl StreamEnd {
         }
     }
 
+    /// Returns the error for a transaction whose key proves that it is not stored.
+    pub(super) fn not_stored(self) -> Problem {
+        let why = self.label_and_reason().1;
+        let is_by_fault = !matches!(self, StreamEnd::Idle | StreamEnd::ByOperator);
+        let code = if is_by_fault { TRANSACTION_LOST } else { STREAM_EXPIRED };
+        Problem::bad(code, format!("the transaction was rolled back, and is not stored: {why}"))
+    }
+
     pub(super) fn problem(self) -> Problem {
         // A program that hears of a rollback would run the transaction a second time.
         if self == StreamEnd::AnswerLost {
@@ -183,8 +192,20 @@ impl Baton {
         Ok(Baton { node, id, sequence, carried, signature })
     }
 
+    /// Returns the time since the stream began, as far as the members' clocks agree.
+    pub(super) fn age(&self, member: &Member) -> Duration {
+        member.env().clock.unix().saturating_sub(Duration::from_micros(self.id))
+    }
+
+    /// Names the stream among those of all members.
+    pub(super) fn stream(&self) -> (NodeId, u64) {
+        (self.node, self.id)
+    }
+
     /// Returns a baton of no stream. The request that shows it gets a new stream with this state.
-    pub(super) fn without_stream(node: NodeId, carried: Carried) -> String {
+    pub(super) fn without_stream(node: NodeId, mut carried: Carried) -> String {
+        // Its transaction is known to be lost.
+        carried.commit_takes_key = false;
         URL_SAFE_NO_PAD.encode([&unsigned(node, 0, 0, carried)[..], &[0; 16]].concat())
     }
 }
@@ -220,7 +241,10 @@ impl Streams {
             let why = "too many streams are open: close each stream after its use";
             return Err(Problem::unavailable("TOO_MANY_STREAMS", why));
         }
-        let ((ask, asked), id) = (mpsc::channel(1), table.last_id + 1);
+        let (ask, asked) = mpsc::channel(1);
+        // The id is also the time at which the stream begins: see `Baton::age`.
+        let now = client.member().env().clock.unix().as_micros();
+        let id = u64::try_from(now).unwrap_or(0).max(table.last_id + 1);
         table.last_id = id;
         let entry =
             Entry { user, sequence: 0, used_below: 0, ask, is_blank: false, is_ending: false };
@@ -231,11 +255,13 @@ impl Streams {
 
     /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
     /// Returns the reason for its end if the stream is gone, and a new one may replace it.
+    /// `has_key`: the request may be a repeat, which its key makes safe.
     pub(super) async fn take(
         &self,
         client: &Client,
         baton: &Baton,
         only_closes: bool,
+        has_key: bool,
     ) -> Result<Result<Stream, StreamEnd>, Problem> {
         let signed = self.sign(baton.id, baton.sequence, baton.carried);
         if !bool::from(signed[24..].ct_eq(&baton.signature)) {
@@ -252,6 +278,11 @@ impl Streams {
             if is_due && entry.is_ending {
                 return Ok(Err(StreamEnd::Idle));
             }
+            if !is_due && has_key {
+                // The client lacks the next baton, so the stream must not keep its transaction.
+                let _ = entry.ask.try_send(oneshot::channel().0);
+                return Ok(Err(StreamEnd::AnswerLost));
+            }
             if !is_due || entry.ask.try_send(give).is_err() {
                 return Err(Problem::bad("BATON_INVALID", "the baton was used before"));
             }
@@ -265,9 +296,10 @@ impl Streams {
         }
         let Ok(Ok(mut stream)) = tokio::time::timeout(limits::STREAM_IDLE_MAX, given).await else {
             let table = self.table.lock();
+            let may_replace = has_key || baton.carried.in_transaction;
             return match table.ended.iter().rev().find(|ended| ended.id == baton.id) {
                 // The baton was used before, so this request may be a repeat.
-                Some(ended) if ended.sequence != last_sequence && !baton.carried.in_transaction => {
+                Some(ended) if ended.sequence != last_sequence && !may_replace => {
                     Err(ended.end.problem())
                 }
                 Some(ended) if last_sequence < ended.used_below => Ok(Err(StreamEnd::AnswerLost)),
@@ -331,10 +363,28 @@ impl Stream {
         Ok(())
     }
 
+    /// Like [`Stream::replace`], for a stream whose transaction is stored. The new stream has an
+    /// empty transaction, so the repeated COMMIT gets the answer of the first.
+    pub(super) async fn replace_committed(
+        &mut self,
+        carried: Carried,
+        end: StreamEnd,
+    ) -> Result<(), Problem> {
+        let mut outside = carried;
+        outside.in_transaction = false;
+        outside.is_irreplaceable = false;
+        self.replace(outside, end).await?;
+        self.session.run("BEGIN").await?;
+        self.carried.is_irreplaceable = carried.is_irreplaceable;
+        self.lost = carried.is_irreplaceable.then_some(end);
+        Ok(())
+    }
+
     /// Returns the state that the next baton carries.
     pub(super) fn state(&self) -> Carried {
         let mut carried = self.carried;
         carried.in_transaction = self.session.session.client_has_transaction();
+        carried.commit_takes_key &= carried.in_transaction;
         carried
     }
 

@@ -22,7 +22,7 @@ use crate::sqlite::BatchStatement;
 use quire_base::{DatabaseName, ReadLevel};
 use quire_client::wire::code;
 
-use super::once::{self, Key};
+use super::once::Key;
 use super::problem::Problem;
 use super::request::HttpRequest;
 use super::statement::JsonSession;
@@ -69,14 +69,13 @@ impl SessionDatabase {
 }
 
 impl State {
-    fn fail(&mut self, error: ClientError, has_key: bool) -> DbError {
+    fn fail(&mut self, error: ClientError) -> DbError {
         const UNMET: i32 = code::WRONG_ROW_COUNT as i32;
         let (code, index) = match &error {
             ClientError::Failed(Failure::Sql(error)) => (error.code, error.batch_index()),
             _ => (ffi::SQLITE_ERROR, None),
         };
-        let is_reused = has_key && code == ffi::SQLITE_MISUSE;
-        let problem = if is_reused { once::reused() } else { Problem::from(error) };
+        let problem = Problem::from(error);
         let error = match (code, index, problem.status.as_u16()) {
             (UNMET, Some(statement), _) => DbError::Unmet { statement },
             (ffi::SQLITE_CONSTRAINT_PRIMARYKEY | ffi::SQLITE_CONSTRAINT_UNIQUE, Some(at), _) => {
@@ -110,7 +109,7 @@ impl Database for SessionDatabase {
         let answer = state.json.start_into(&query.sql, values(query.params), sink).await;
         let (has_more, mut sink) = match answer {
             Ok(answer) => (matches!(answer, Answer::More(_)), answer.into_sink()),
-            Err(error) => return Err(state.fail(error, false)),
+            Err(error) => return Err(state.fail(error)),
         };
         let rows = std::mem::take(&mut sink.rows);
         if has_more {
@@ -139,7 +138,7 @@ impl Database for SessionDatabase {
         state.json.once = once;
         let rows = match state.json.batch(statements, &texts).await {
             Ok(answer) => answer.into_sink().rows,
-            Err(error) => return Err(state.fail(error, once.is_some())),
+            Err(error) => return Err(state.fail(error)),
         };
         let done = |mut row: Row| Done { rows: row.take(1).unwrap_or(0), value: row.take(2).ok() };
         Ok(rows.into_iter().map(done).collect())

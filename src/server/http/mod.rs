@@ -23,7 +23,7 @@
 
 mod database;
 mod generations;
-mod once;
+pub(super) mod once;
 mod options;
 mod origins;
 pub(super) mod output;
@@ -91,10 +91,17 @@ impl Http {
             context,
             stopping,
             forwarder: Default::default(),
+            relayed: Default::default(),
             generations: Default::default(),
             event_lags: Default::default(),
         });
         Arc::new(Http { services, router, router_for_pages, sql_durations, other_durations })
+    }
+
+    /// Ends the transactions that clients of this member have left open at the leader.
+    pub(super) async fn close_relayed(&self) {
+        let Services { relayed, forwarder, context, .. } = &*self.services;
+        relayed.close(forwarder, context).await;
     }
 
     /// Serves one connection until it ends.

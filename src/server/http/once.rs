@@ -17,7 +17,7 @@ use crate::server::client::Once;
 use crate::sqlite::{AllRows, Cancel, Request, Retention, Value};
 use quire_base::{DatabaseId, DatabaseName, RequestId, limits};
 
-use super::problem::Problem;
+use super::problem::{KEY_INVALID, Problem};
 use super::request::{HttpRequest, KEY_HEADER};
 
 pub(super) const POSITION_HEADER: &str = "quire-position";
@@ -64,13 +64,13 @@ pub(super) fn hash(bytes: &[u8]) -> [u8; 16] {
     digest.as_ref().first_chunk().copied().unwrap_or_default()
 }
 
-pub(super) fn reused() -> Problem {
+pub(crate) fn reused() -> Problem {
     let why = "this Idempotency-Key was used for another request, so nothing was done";
-    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID", why)
+    Problem::new(StatusCode::UNPROCESSABLE_ENTITY, KEY_INVALID, why)
 }
 
 #[derive(Clone, Copy)]
-pub(super) struct Key {
+pub(crate) struct Key {
     id: RequestId,
     after: Option<Position>,
     retention: Retention,
@@ -104,12 +104,12 @@ impl Key {
     }
 
     /// Returns the key of a client.
-    pub(super) fn of(call: &HttpRequest) -> Result<Option<Key>, Problem> {
+    pub(crate) fn of(call: &HttpRequest) -> Result<Option<Key>, Problem> {
         let Some(key) = call.head.headers.get(KEY_HEADER) else { return Ok(None) };
         let key = key.to_str().unwrap_or_default().trim_matches('"');
         if !(1..=KEY_BYTES_MAX).contains(&key.len()) {
             let why = "an Idempotency-Key has 1 to 255 characters of ASCII";
-            return Err(Problem::bad("KEY_INVALID", why));
+            return Err(Problem::bad(KEY_INVALID, why));
         }
         // The user is part of the id, because a repeat gets the stored answer.
         let id = format!("{}\0{key}", call.context().access.rules().user_of(&call.client.caller));
@@ -118,19 +118,23 @@ impl Key {
     }
 
     /// Returns the key as a request id for `database`.
-    pub(super) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<Once, Problem> {
+    pub(crate) fn once(&self, call: &HttpRequest, database: DatabaseId) -> Result<Once, Problem> {
         let history = || Position::new(call, database, 0, 0).history;
         if self.after.is_some_and(|after| after.history != history()) {
             return Err(Request::forgotten().into());
         }
-        let position = self.after.map(|after| after.offset);
-        Ok(Once {
+        Ok(self.unchecked())
+    }
+
+    /// Returns the key as a request id that is only stored, and never looked up.
+    pub(crate) fn unchecked(&self) -> Once {
+        Once {
             id: self.id,
             age: Duration::ZERO,
             sent_after: None,
-            position,
+            position: self.after.map(|after| after.offset),
             retention: self.retention,
-        })
+        }
     }
 }
 

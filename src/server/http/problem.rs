@@ -27,6 +27,7 @@ pub(crate) const NOT_LEADER: &str = "NOT_LEADER";
 pub(crate) const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 pub(crate) const TRANSACTION_LOST: &str = "TRANSACTION_LOST";
 pub(crate) const KEY_FORGOTTEN: &str = "KEY_FORGOTTEN";
+pub(crate) const KEY_INVALID: &str = "KEY_INVALID";
 pub(crate) const STREAM_EXPIRED: &str = "STREAM_EXPIRED";
 
 /// Names of SQLite's primary codes, from 1 on.
@@ -94,6 +95,9 @@ impl From<SqlError> for Problem {
         if error.code == Request::FORGOTTEN {
             return Problem::new(StatusCode::GONE, KEY_FORGOTTEN, error);
         }
+        if error.is_id_reused() {
+            return super::once::reused();
+        }
         let status = match error.primary() {
             ffi::SQLITE_AUTH => StatusCode::FORBIDDEN,
             ffi::SQLITE_CONSTRAINT => StatusCode::CONFLICT,
@@ -133,7 +137,7 @@ impl From<Failure> for Problem {
             }
             Failure::Interrupted => (StatusCode::BAD_REQUEST, "SQLITE_INTERRUPT"),
             Failure::Once(_) | Failure::AlreadyExecuted { .. } => {
-                (StatusCode::UNPROCESSABLE_ENTITY, "KEY_INVALID")
+                (StatusCode::UNPROCESSABLE_ENTITY, KEY_INVALID)
             }
         };
         Problem::new(status, code, failure)

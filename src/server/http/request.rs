@@ -10,6 +10,7 @@ mod surrogates;
 mod upgraded;
 
 use std::borrow::Cow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -50,14 +51,18 @@ use super::origins;
 use super::problem::Problem;
 use super::relay::attempt::RunningAttempt;
 use super::relay::forward::Forwarder;
+use super::relay::transactions::RelayedTransactions;
 
 /// Header of a forwarded request, with the [`Caller`] as JSON.
-const CALLER_HEADER: &str = "quire-caller";
+pub(super) const CALLER_HEADER: &str = "quire-caller";
 
 /// Header of a forwarded GET, with the [`ConnectionId`] of its client.
 const CONNECTION_HEADER: &str = "quire-connection";
 
 pub(crate) const KEY_HEADER: &str = "idempotency-key";
+
+/// Header that says: an earlier attempt of this request may still be on its way.
+const REPEAT_HEADER: &str = "quire-repeat";
 
 /// Database of a URL without one.
 const MAIN: &str = "main";
@@ -68,6 +73,9 @@ const LOCAL: &str = "@local";
 /// Suffix of a name that asks for that read level, whatever the level of the database is.
 const LINEARIZABLE: &str = "@linearizable";
 const EXTENDED_CODES: &str = "@extended_codes";
+
+/// Last suffix of a name. It changes nothing here, but 0.17 refuses it, and ignores Hrana's keys.
+const ONCE: &str = "@once";
 
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
@@ -87,6 +95,7 @@ pub(crate) struct Services {
     pub context: Arc<ConnectionContext>,
     pub stopping: watch::Receiver<bool>,
     pub forwarder: Forwarder,
+    pub relayed: RelayedTransactions,
     pub generations: Generations,
     pub event_lags: tokio::sync::Mutex<Lags>,
 }
@@ -164,6 +173,8 @@ pub(crate) struct RequestParts {
     record: Mutex<Option<Arc<SessionRecord>>>,
     /// Set while the request runs here with the request id of a follower.
     attempt: Mutex<Option<Arc<RunningAttempt>>>,
+    /// Set once this member has sent the request with the client's key, and lost the answer.
+    has_lost_answer: AtomicBool,
 }
 
 impl std::ops::Deref for HttpRequest {
@@ -266,6 +277,7 @@ impl RequestParts {
             permit: OnceLock::new(),
             record: Mutex::default(),
             attempt: Mutex::default(),
+            has_lost_answer: AtomicBool::new(false),
         }
     }
 }
@@ -393,6 +405,10 @@ impl RequestParts {
         &self.connection.services.event_lags
     }
 
+    pub(crate) fn relayed(&self) -> &RelayedTransactions {
+        &self.connection.services.relayed
+    }
+
     pub(super) fn generations(&self) -> &Generations {
         &self.connection.services.generations
     }
@@ -422,6 +438,16 @@ impl RequestParts {
         options::flag(&self.head.uri, key)
     }
 
+    /// True when an earlier attempt with the same key may still be executed.
+    pub(crate) fn is_repeat(&self) -> bool {
+        self.has_lost_answer.load(Ordering::Relaxed) || self.header(REPEAT_HEADER).is_some()
+    }
+
+    /// Returns a hash of the body, to notice a key that is used for another request.
+    pub(crate) fn fingerprint(&self) -> [u8; 16] {
+        super::once::hash(self.body.get().map_or(&[], |body| body))
+    }
+
     /// True when the path asks for this member's own copy: `/db/NAME@local/`.
     pub(crate) fn is_local(&self) -> bool {
         self.name_without_codes().ends_with(LOCAL)
@@ -429,11 +455,16 @@ impl RequestParts {
 
     /// True when the path asks for SQLite's extended codes: `/db/NAME@extended_codes/`.
     pub(super) fn wants_extended_codes(&self) -> bool {
-        self.name.as_ref().is_some_and(|name| name.ends_with(EXTENDED_CODES))
+        self.name_without_once().ends_with(EXTENDED_CODES)
+    }
+
+    fn name_without_once(&self) -> &str {
+        let name = self.name.as_deref().unwrap_or(MAIN);
+        name.strip_suffix(ONCE).unwrap_or(name)
     }
 
     fn name_without_codes(&self) -> &str {
-        let name = self.name.as_deref().unwrap_or(MAIN);
+        let name = self.name_without_once();
         name.strip_suffix(EXTENDED_CODES).unwrap_or(name)
     }
 

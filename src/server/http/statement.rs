@@ -40,8 +40,8 @@ pub(crate) struct JsonSession {
     counters: Counters,
     /// Stops the running statement.
     cancel: Option<Cancel>,
-    /// Set while the session serves a request with the request id of a follower.
-    attempt: Option<Box<AttemptRunner>>,
+    /// Set while the session serves a request whose answer is stored under an id.
+    pub attempt: Option<Box<AttemptRunner>>,
     wants_extended_codes: bool,
 }
 

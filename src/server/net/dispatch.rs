@@ -43,7 +43,7 @@ type Word = [u8; Handshake::BYTES];
 
 pub(crate) struct Dispatcher {
     pub context: Arc<ConnectionContext>,
-    http: Arc<Http>,
+    pub(super) http: Arc<Http>,
     consensus: Handle,
     stopping: watch::Receiver<bool>,
     /// Each served client holds a sender, so that a stopping node can wait for its clients.

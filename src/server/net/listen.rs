@@ -365,4 +365,5 @@ pub(crate) async fn serve(
     drop((public, loopback, in_process, control, serving));
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();
+    dispatcher.http.close_relayed().await;
 }

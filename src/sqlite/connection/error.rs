@@ -27,6 +27,8 @@ pub enum Detail {
     None,
     /// The statement needs more than a short budget. No client sees this error.
     OverBudget,
+    /// The request's id belongs to another request.
+    IdReused,
     /// A batch has failed at this statement. The first one has the number 1.
     InBatch {
         number: u32,
@@ -46,6 +48,10 @@ impl SqlError {
         self.detail == Detail::OverBudget
     }
 
+    pub(crate) fn is_id_reused(&self) -> bool {
+        self.detail == Detail::IdReused
+    }
+
     /// Makes this the error of the statement `number` of a batch.
     pub(crate) fn in_batch(self, number: u32) -> SqlError {
         let message = phrases::in_batch(number, &self.message);
@@ -56,7 +62,7 @@ impl SqlError {
     pub(crate) fn batch_index(&self) -> Option<usize> {
         match self.detail {
             Detail::InBatch { number } => Some(number as usize - 1),
-            Detail::None | Detail::OverBudget => None,
+            Detail::None | Detail::OverBudget | Detail::IdReused => None,
         }
     }
 

@@ -35,6 +35,7 @@ use quire_store::pages::Store;
 
 use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
+use super::error::Detail;
 use super::rows::hash_value;
 use super::{Columns, Connection, Ran, RowSink, SqlError, Surplus, Value};
 pub use retention::Retention;
@@ -178,12 +179,6 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
         }
     }
     hash.digest()
-}
-
-fn reused() -> SqlError {
-    let text = "this request id was used for another request, so nothing was done: give each \
-                request its own id";
-    SqlError::new(ffi::SQLITE_MISUSE, text)
 }
 
 /// Takes rows, and keeps none.
@@ -503,6 +498,12 @@ impl Request {
         SqlError::new(Request::FORGOTTEN, text)
     }
 
+    pub(crate) fn reused() -> SqlError {
+        let text = "this request id was used for another request, so nothing was done: give each \
+                    request its own id";
+        SqlError { detail: Detail::IdReused, ..SqlError::new(ffi::SQLITE_MISUSE, text) }
+    }
+
     /// Returns the error for the repeat of a request whose answer was too large to store.
     pub(crate) fn unstored() -> SqlError {
         SqlError::new(Request::FORGOTTEN, UNSTORED)
@@ -564,6 +565,6 @@ fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Res
         Stored::Failure { fingerprint: of, code, message } if of == fingerprint => {
             Err(SqlError::new(code, &message))
         }
-        _ => Err(reused()),
+        _ => Err(Request::reused()),
     }
 }

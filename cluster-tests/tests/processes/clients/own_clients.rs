@@ -15,6 +15,7 @@ const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const QUICK: &[&str] = &[
     "like_sqlite3",
     "batches",
+    "methods",
     "asyncio",
     "functions",
     "urls",
@@ -106,7 +107,7 @@ fn the_clients_of_the_last_release() -> Result<()> {
     let mut go = Command::new("go");
     go.args(["test", "-count=1", "-short"]).env("CGO_ENABLED", "0");
     run_against(program()?, &mut go, &clients.join("go"))?;
-    let has_module = |name: &&str| *name != "clusters";
+    let has_module = |name: &&str| !["clusters", "methods"].contains(name);
     let modules: Vec<&str> = QUICK.iter().copied().filter(has_module).collect();
     run_against(program()?, &mut python_tests(&modules)?, &clients.join("python"))
 }

@@ -28,6 +28,9 @@ use quire_base::{NodeId, limits};
 /// Header of `/livez`. Without it, a follower of 0.17 gives no ids to the writes that it forwards.
 pub(crate) const HONOURS_HEADER: &str = "quire-attempts";
 
+/// Header of `/livez` that a member of 0.17 lacks. Such a member ignores the keys of Hrana.
+pub(crate) const HRANA_KEYS_HEADER: &str = "quire-hrana-keys";
+
 /// Window of a connection between members: the largest possible. So one slow client cannot hold up
 /// the others. The window of each request is the real limit.
 pub(crate) const WINDOW_BYTES: u32 = (1 << 31) - 1;
@@ -62,6 +65,7 @@ const NO_LEADER_MAX: Duration =
 #[derive(Clone)]
 pub(crate) struct Link {
     pub to: Recipient,
+    pub takes_hrana_keys: bool,
     sender: SendRequest<Full<Bytes>>,
     /// Time that the first `/livez` took, up to [`ROUND_TRIP_MAX`].
     round_trip: Duration,
@@ -213,8 +217,10 @@ impl Forwarder {
         tokio::spawn(connection);
 
         let asked = Instant::now();
-        sender.send_request(livez()).await.ok()?;
-        let link = Link { to, sender, round_trip: asked.elapsed().min(ROUND_TRIP_MAX) };
+        let live = sender.send_request(livez()).await.ok()?;
+        let round_trip = asked.elapsed().min(ROUND_TRIP_MAX);
+        let takes_hrana_keys = live.headers().contains_key(HRANA_KEYS_HEADER);
+        let link = Link { to, takes_hrana_keys, sender, round_trip };
         let mut links = self.links.lock();
         links.retain(|_, link| !link.sender.is_closed());
         links.insert(to.id, link.clone());

@@ -18,6 +18,11 @@ pub(crate) enum Repeat {
     WithKey,
     /// A request id of the follower prevents a second execution.
     WithId,
+    /// As `WithKey`, but a leader of 0.17 ignores the key. `takes_id`: without that key, the request
+    /// would be `WithId`.
+    WithHranaKey {
+        takes_id: bool,
+    },
 }
 
 /// What must hold for a statement to run.
@@ -32,7 +37,7 @@ pub(crate) enum Needs {
 
 /// What a statement means for a repeat.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effect {
+pub(crate) enum Effect {
     Read,
     /// Changes a setting of the session.
     Setting,
@@ -106,6 +111,8 @@ impl Repeat {
                 }
                 // Any other write would commit by itself if BEGIN failed, or after a rollback.
                 (Phase::Inside, Effect::Write) if is_inside && may_write => writes = true,
+                // A savepoint within a transaction commits nothing.
+                (Phase::Inside, Effect::Other) if is_inside && sql::control(sql).is_some() => {}
                 (Phase::Inside, Effect::Commit) => {
                     commits = true;
                     phase = Phase::After;
@@ -172,6 +179,9 @@ mod tests {
             ("BEGIN READONLY |>DELETE FROM t |>COMMIT", Repeat::Never),
             ("BEGIN |>CREATE TEMP TABLE t(a) |>COMMIT", Repeat::Never),
             ("SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
+            ("BEGIN |>SAVEPOINT a", Repeat::Freely),
+            ("BEGIN |>SAVEPOINT a |>DELETE FROM t |>ROLLBACK TO a |>COMMIT", Repeat::WithId),
+            ("BEGIN | SAVEPOINT a |>DELETE FROM t |>RELEASE a", Repeat::Never),
             ("PRAGMA user_version = 1", Repeat::Never),
             ("PRAGMA foreign_keys = ON", Repeat::Never),
             ("PRAGMA foreign_keys = OFF | SELECT 1", Repeat::Never),

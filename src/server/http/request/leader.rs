@@ -6,6 +6,7 @@
 //! `OUTCOME_UNKNOWN`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
@@ -29,7 +30,8 @@ use crate::sqlite::Retention;
 use quire_base::{NodeId, limits};
 
 use super::{
-    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, Resend, Services,
+    CALLER_HEADER, CONNECTION_HEADER, HttpRequest, KEY_HEADER, LEADER_PAUSE, REPEAT_HEADER, Resend,
+    Services,
 };
 
 /// Number of first attempts that leaders may decline. The next one goes without a request id.
@@ -60,6 +62,16 @@ impl Attempts {
     /// Sends the request to `leader`. Returns `None` if the request may be sent again.
     async fn send(&mut self, call: &HttpRequest, leader: NodeId, repeat: Repeat) -> Option<Answer> {
         let link = call.link(call.recipient(leader)).await.ok()?;
+        let repeat = match repeat {
+            // All attempts must have the same id: either the client's key, or that of this member.
+            Repeat::WithHranaKey { .. } if self.key_in_doubt.is_some() => Repeat::WithId,
+            Repeat::WithHranaKey { .. } if link.takes_hrana_keys => repeat,
+            Repeat::WithHranaKey { .. } if self.is_in_doubt => return Some(Err(unknown())),
+            Repeat::WithHranaKey { takes_id: true } => Repeat::WithId,
+            Repeat::WithHranaKey { takes_id: false } => Repeat::Never,
+            repeat => repeat,
+        };
+        let has_hrana_key = matches!(repeat, Repeat::WithHranaKey { .. });
         let (sent, key) = match self.repeat() {
             Some(attempt) => (call.send(link, Some(attempt)).await, Some(attempt.key)),
             None if repeat == Repeat::WithId => call.send_with_id(link).await,
@@ -67,7 +79,7 @@ impl Attempts {
         };
 
         // A leader that loses its office during a commit does not know the outcome either.
-        let can_find_out = key.is_some() || repeat == Repeat::Freely;
+        let can_find_out = key.is_some() || has_hrana_key || repeat == Repeat::Freely;
         match sent {
             Ok(answer) if can_find_out && has_code(&answer, OUTCOME_UNKNOWN) => {}
             Ok(answer) => return Some(Ok(answer)),
@@ -75,7 +87,8 @@ impl Attempts {
             Err(Unanswered::Lost) => {}
         }
 
-        if key.is_some() || repeat == Repeat::WithKey {
+        if key.is_some() || has_hrana_key || repeat == Repeat::WithKey {
+            call.has_lost_answer.store(true, Ordering::Relaxed);
             self.is_in_doubt = true;
             self.key_in_doubt = key;
         } else if repeat != Repeat::Freely {
@@ -209,7 +222,7 @@ impl HttpRequest {
         self.header(ATTEMPT_HEADER).map(|text| Attempt::parse(text).ok_or_else(wrong)).transpose()
     }
 
-    pub(in crate::server::http) fn running_attempt(&self) -> Option<Arc<RunningAttempt>> {
+    pub(crate) fn running_attempt(&self) -> Option<Arc<RunningAttempt>> {
         self.attempt.lock().clone()
     }
 
@@ -252,7 +265,7 @@ impl HttpRequest {
         serde_json::from_slice(&body.collect().await.ok()?.to_bytes()).ok()
     }
 
-    fn caller_header(&self) -> Option<HeaderValue> {
+    pub(in crate::server::http) fn caller_header(&self) -> Option<HeaderValue> {
         let caller = serde_json::to_vec(&self.client.caller).ok()?;
         HeaderValue::from_maybe_shared(Bytes::from(caller)).ok()
     }
@@ -294,6 +307,9 @@ impl HttpRequest {
         }
         if let Some(attempt) = attempt {
             request = request.header(ATTEMPT_HEADER, attempt.to_string());
+        }
+        if self.is_repeat() {
+            request = request.header(REPEAT_HEADER, 1);
         }
         if self.head.method == Method::GET {
             request = request.header(CONNECTION_HEADER, self.connection.id);

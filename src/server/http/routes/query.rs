@@ -116,7 +116,6 @@ impl Query {
         let ran = self.run_statements(call, &mut session, &mut out).await;
         let stored = session.store_keys().await;
         match ran.and(stored) {
-            Err(problem) if problem.code == "SQLITE_MISUSE" && self.key.is_some() => Err(reused()),
             Err(problem) if out.has_begun() => {
                 self.layout.put_late_error(&problem, &mut out);
                 drop(session);

@@ -55,6 +55,7 @@ pub(super) async fn live(
     let mut response = with_cluster(&context, ok().await?);
     if arrival.connection.origin == Origin::Member {
         response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
+        response.headers_mut().insert(forward::HRANA_KEYS_HEADER, 1.into());
     }
     Ok(response)
 }

@@ -149,7 +149,9 @@ async fn fails_at_limit(setting: &str, value: &str, sql: &str) -> Result<()> {
         fleet.upgrade(id, &hungry)?;
     }
     fleet.wait_says(3, setting).await?;
-    let has_failed = async || Ok(fleet.last_life(1).contains("gate stays closed").then_some(()));
+    // The node that publishes its level last runs the migration.
+    let is_closed = |id| fleet.last_life(id).contains("gate stays closed");
+    let has_failed = async || Ok([1, 2].into_iter().any(is_closed).then_some(()));
     wait_for("the migration to fail for good", has_failed).await
 }
 

@@ -43,6 +43,8 @@ fn each_package_has_the_programs_version() -> Result<()> {
     let python = std::fs::read_to_string(format!("{ROOT}/clients/python/pyproject.toml"))?;
     let stated = format!("version = \"{VERSION}\"");
     ensure!(python.lines().any(|line| line == stated), "pyproject.toml lacks `{stated}`");
+    let javascript = std::fs::read(format!("{ROOT}/clients/javascript/package.json"))?;
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&javascript)?["version"], VERSION);
 
     let crates = file_names(format!("{ROOT}/crates").as_ref())?;
     let folders = crates.iter().map(|name| format!("crates/{name}")).chain([".".to_owned()]);

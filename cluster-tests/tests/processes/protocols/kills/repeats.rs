@@ -210,6 +210,9 @@ async fn no_protocol_lists_the_ids_of_a_follower() -> Result<()> {
         assert_eq!(raw.integer(&count(list)).await?, 0, "{list}");
         assert_eq!(http.rows("shop", &count(list)).await?, json!([[0]]), "{list}");
     }
+    // drizzle-kit calls one list with the names of another.
+    let joined = "SELECT m.name FROM sqlite_master AS m JOIN pragma_table_list(m.name)";
+    assert_eq!(http.rows("shop", joined).await?, json!([["t"]]));
     // SQLite knows the table by both names, and the filter must not break that.
     let mixed = "SELECT sqlite_master.name FROM sqlite_schema WHERE name = 't'";
     assert_eq!(http.rows("shop", mixed).await?, json!([["t"]]));

@@ -91,6 +91,23 @@ async fn writes_resume_through_each_proxy_and_each_status_is_true() -> Result<()
     Ok(())
 }
 
+/// Nothing was executed, and the status must say so.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
+async fn without_any_member_each_proxy_answers_503() -> Result<()> {
+    let members = [(); 3].map(|()| cluster_tests::free_address());
+    let members: Vec<String> = members.into_iter().collect::<Result<_>>()?;
+    for program in Program::ALL {
+        let proxy = Proxy::before_plain(program, &members).await?;
+        wait_for(&format!("{program:?} to answer 503"), async || {
+            let reply = proxy.http().send("POST /db/shop/query", "DELETE FROM t").await?;
+            Ok((reply.status == 503).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// No proxy can move an open WebSocket. So a member that is cut off closes it, after its answer.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]

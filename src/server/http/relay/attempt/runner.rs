@@ -1,4 +1,5 @@
-//! The leader's side of a request to which a follower has given a request id.
+//! The leader's side of a request with one write or one transaction, and an id: that of a follower,
+//! or the key of a Hrana client.
 //!
 //! A single statement stores its result as any statement with an id does. A transaction stores the
 //! answers of all its statements at COMMIT. Its repeat gets these answers one by one, inside an
@@ -16,6 +17,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::member::Failure;
 use crate::member::session::Answer;
 use crate::server::client::{ClientError, Once};
+use crate::server::http::once::Key;
 use crate::server::http::relay::repeat::Effect;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
@@ -24,7 +26,7 @@ use crate::sqlite::{Ran, Request, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
 
-use super::{RunningAttempt, Verdict};
+use super::{Attempt, RunningAttempt, Verdict};
 
 /// Largest outcome of a transaction. The rest of a stored result is for its head.
 const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
@@ -68,6 +70,8 @@ pub(crate) struct AttemptRunner {
     stage: Stage,
     /// True for a first attempt in a database that has no page yet.
     finds_no_page: bool,
+    /// Precedes the stored answers, if the id is a client's: it may use a key twice by mistake.
+    fingerprint: Option<[u8; 16]>,
 }
 
 impl AttemptRunner {
@@ -78,7 +82,31 @@ impl AttemptRunner {
         let database = call.database().ok().and_then(|name| call.member().find_database(&name));
         let is_empty = database.is_some_and(|it| it.store().head().page_count == 0);
         let finds_no_page = is_empty && !running.attempt.is_repeat;
-        Some(Box::new(AttemptRunner { running, stage: Stage::Unused(once), finds_no_page }))
+        let stage = Stage::Unused(once);
+        Some(Box::new(AttemptRunner { running, stage, finds_no_page, fingerprint: None }))
+    }
+
+    /// Returns a runner for the key of a client.
+    pub(crate) fn of_key(
+        call: &HttpRequest,
+        key: Key,
+        session: &JsonSession,
+    ) -> Box<AttemptRunner> {
+        Box::new(AttemptRunner {
+            running: RunningAttempt::new(Attempt { key, is_repeat: call.is_repeat() }),
+            stage: Stage::Unused(key.once(call, session.session.database_id()).ok()),
+            finds_no_page: false,
+            fingerprint: Some(call.fingerprint()),
+        })
+    }
+
+    /// True when the request's transaction has committed, now or before.
+    pub(crate) fn has_committed(&self) -> bool {
+        *self.running.verdict.lock() == Verdict::Committed
+    }
+
+    fn outcome_head(&self) -> &[u8] {
+        self.fingerprint.as_slice().as_flattened()
     }
 
     /// Begins a statement, like [`JsonSession::start`].
@@ -170,8 +198,12 @@ impl AttemptRunner {
         session.once = Some(once);
         match session.start_into(begin, Vec::new(), sink).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
-                // An outcome that could not be stored is empty, so it lacks the answer to BEGIN.
-                let answers = serde_json::Deserializer::from_slice(&outcome).into_iter();
+                let lines = outcome.strip_prefix(self.outcome_head());
+                let lines = lines.ok_or_else(|| Failure::from(Request::reused()))?;
+                if lines.is_empty() {
+                    return Err(Failure::from(Request::unstored()).into());
+                }
+                let answers = serde_json::Deserializer::from_slice(lines).into_iter();
                 let answers: Result<Vec<StoredAnswer>, _> = answers.collect();
                 let mut answers = answers.unwrap_or_default().into_iter();
                 let no_rows = session.sink(RowForm::None);
@@ -198,7 +230,10 @@ impl AttemptRunner {
             Stage::Recording(_) if !session.session.in_transaction() => {}
             // The transaction of a reader carries no id.
             Stage::Recording(_) if session.session.permission() == Permission::Read => {}
-            Stage::Recording(lines) => session.session.set_outcome(&lines.unwrap_or_default())?,
+            Stage::Recording(lines) => {
+                let outcome = [self.outcome_head(), &lines.unwrap_or_default()].concat();
+                session.session.set_outcome(&outcome)?;
+            }
             Stage::Replaying(answers) if answers.as_slice().is_empty() => {}
             _ => return Err(forgotten()),
         }

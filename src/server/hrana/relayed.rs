@@ -1,0 +1,50 @@
+//! Reads the batons that pass a follower, so that it knows the open transactions of its clients.
+
+use axum::body::Body;
+use axum::response::Response;
+use hyper::body::Body as _;
+use serde::Deserialize;
+
+use crate::server::http::problem::{Answer, Problem};
+use crate::server::http::request::HttpRequest;
+
+use super::streams::Baton;
+
+/// The answer to a pipeline, or the first line of a cursor.
+#[derive(Deserialize)]
+struct WithBaton<'a> {
+    baton: Option<&'a str>,
+}
+
+/// Notes what `answer` has left of its stream's transaction, and returns `answer`. `closes` is true
+/// if the request has ended the stream.
+pub(super) async fn follow(
+    call: &HttpRequest,
+    shown: Option<&Baton>,
+    closes: bool,
+    answer: Answer,
+) -> Answer {
+    if call.is_forwarded || call.is_local() || call.member().leading_term().is_ok() {
+        return answer;
+    }
+    // A long answer is not read. Its stream has a new baton, which is noted with the next request.
+    let length = answer.as_ref().map_or(Some(0), |it| it.body().size_hint().exact());
+    let Some(length) = length else { return answer };
+    if let Some(shown) = shown {
+        call.relayed().forget(shown.stream());
+    }
+    if closes {
+        return answer;
+    }
+
+    let (head, body) = answer?.into_parts();
+    let body = axum::body::to_bytes(body, length as usize).await.map_err(Problem::unknown)?;
+    let first = serde_json::Deserializer::from_slice(&body).into_iter().next();
+    if let Some(Ok(WithBaton { baton: Some(text) })) = first
+        && let Ok(baton) = Baton::parse(text)
+        && baton.carried.in_transaction
+    {
+        call.relayed().note(baton.stream(), text, call);
+    }
+    Ok(Response::from_parts(head, Body::from(body)))
+}
