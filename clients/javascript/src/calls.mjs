@@ -24,6 +24,8 @@ const ANSWER_MS_MAX = 300_000;
 /** The codes with which a key proves that its interactive transaction is not stored. */
 const NOT_STORED = ["TRANSACTION_LOST", "STREAM_EXPIRED"];
 
+const OF_OLDER_RELEASE = { message: "a member of 0.17 cannot tell" };
+
 /**
  * @typedef {object} Call
  * @property {Request["method"]} method
@@ -84,7 +86,7 @@ export class Calls {
       const effect = effectOf(result);
       if (result instanceof Answer && effect === "answered") {
         const isSettled = result.isSuccess || (call.hasBaton && NOT_STORED.includes(result.code ?? ""));
-        if (isInDoubt && !isSettled) throw unknown(result);
+        if (isInDoubt && !isSettled) throw unknown(result.refusesKey ? OF_OLDER_RELEASE : result);
         return result;
       }
 
@@ -101,7 +103,7 @@ export class Calls {
    * @param {boolean} isRepeat
    * @param {{ deadline: number }} limit
    */
-  async #attempt({ method, path, body, key }, isRepeat, limit) {
+  async #attempt({ method, path, body, key, isHarmless }, isRepeat, limit) {
     const address = await this.#members.choose();
     if (address instanceof Unanswered) return address;
 
@@ -111,7 +113,7 @@ export class Calls {
       ...(isRepeat && { "quire-repeat": "1" }),
     };
     const { answer, abort } = this.#transport.send(address, { method, path, headers, body });
-    const stopWatching = this.#watch(address, limit, abort);
+    const stopWatching = this.#watch(address, limit, Boolean(key || isHarmless), abort);
     const result = await answer;
     stopWatching();
     if (effectOf(result) !== "answered") this.#members.leave(address);
@@ -119,20 +121,22 @@ export class Calls {
   }
 
   /**
-   * Aborts a request whose member is replaced, or whose time is over. While the member serves, the
+   * Aborts a request whose member is frozen or replaced, or whose time is over. While the member serves, the
    * deadline moves, because a statement may take long. Returns the function that ends the watch.
    * @param {string} address
    * @param {{ deadline: number }} limit
+   * @param {boolean} mayRepeat Otherwise a member that answers probes may still finish the request.
    * @param {() => void} abort
    */
-  #watch(address, limit, abort) {
+  #watch(address, limit, mayRepeat, abort) {
     const end = performance.now() + Math.max(ANSWER_MS_MAX, this.#timeoutMs);
     let isWatching = true;
     const timer = setTimeout(async () => {
       const verdict = await this.#members.check(address);
       if (!isWatching) return;
       if (verdict === "serves") limit.deadline = Math.min(performance.now() + this.#timeoutMs, end);
-      if (verdict === "replaced" || performance.now() >= limit.deadline) abort();
+      const leaves = verdict === "frozen" || (verdict === "replaced" && mayRepeat);
+      if (leaves || performance.now() >= limit.deadline) abort();
       else timer.refresh();
     }, SILENCE_MS);
     return () => {

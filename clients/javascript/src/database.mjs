@@ -10,6 +10,7 @@ import { createClient } from "@libsql/client/http";
 
 import { Calls } from "./calls.mjs";
 import { Members } from "./members.mjs";
+import { withTrueErrors } from "./transaction.mjs";
 import { Transport } from "./transport.mjs";
 
 /** @import { Settings } from "./settings.mjs" */
@@ -30,6 +31,9 @@ export function openClient(settings) {
 
   // Only `fetch` sees this URL.
   const client = createClient({ url: "http://quire.invalid", intMode, concurrency, fetch });
+  const begin = client.transaction.bind(client);
+  /** @param {Parameters<typeof client.transaction>} mode */
+  client.transaction = async (...mode) => withTrueErrors(await begin(...mode));
   const close = client.close.bind(client);
   client.close = () => {
     close();
@@ -41,14 +45,6 @@ export function openClient(settings) {
 /** @param {Pipeline} pipeline */
 function isHarmless({ baton, requests }) {
   return requests.every(({ type, stmt }) => type === "close" || (!baton && /^\s*select\b/i.test(stmt?.sql ?? "")));
-}
-
-/**
- * A member of 0.17 would ignore the key, but it refuses the suffix `@once`.
- * @param {Answer} answer
- */
-function isOfOlderRelease(answer) {
-  return answer.code === "BAD_REQUEST" && answer.message.startsWith("invalid database name");
 }
 
 class Database {
@@ -103,13 +99,17 @@ class Database {
    * @param {boolean} hasBaton
    */
   async #write(body, hasBaton) {
-    let answer = await this.#writeWithKey(body, hasBaton);
+    let answer = await this.#writeWithKey(body, hasBaton).catch((error) => {
+      // The cause may be a position from before a restore.
+      this.#position = undefined;
+      throw error;
+    });
     if (answer.code === "KEY_FORGOTTEN") {
       // The database was replaced since the position was read, and no attempt was executed.
       this.#position = undefined;
       answer = await this.#writeWithKey(body, hasBaton);
     }
-    if (!isOfOlderRelease(answer)) return answer;
+    if (!answer.refusesKey) return answer;
     return this.#calls.send({ method: "POST", path: `${this.#path}/v2/pipeline`, body });
   }
 

@@ -18,7 +18,11 @@ const LEARN_EVERY_MS = 30_000;
 const CHECK_MS_MAX = 1000;
 const QUESTION_MS_MAX = 3000;
 
-/** @typedef {"serves" | "unready" | "replaced"} Verdict */
+/**
+ * `frozen`: the member is silent, and another one answers. `replaced`: it is not ready, and another
+ * one leads.
+ * @typedef {"serves" | "unready" | "frozen" | "replaced"} Verdict
+ */
 
 export class Members {
   #settings;
@@ -98,8 +102,9 @@ export class Members {
     if (!isSilent && own.isSuccess) return "serves";
 
     const best = await this.#searchOnce().catch(() => undefined);
-    const hasOther = best !== undefined && !(best instanceof Unanswered) && best.address !== address;
-    return hasOther && (best.leads || isSilent) ? "replaced" : "unready";
+    if (!best || best instanceof Unanswered || best.address === address) return "unready";
+    if (isSilent) return "frozen";
+    return best.leads ? "replaced" : "unready";
   }
 
   #searchOnce() {

@@ -42,6 +42,11 @@ export class Answer {
     return this.code ? JSON.parse(this.body.toString()).message : `the server answers with status ${this.status}`;
   }
 
+  /** A member of 0.17 would ignore a key, but it refuses the suffix `@once`. */
+  get refusesKey() {
+    return this.code === "BAD_REQUEST" && this.message.startsWith("invalid database name");
+  }
+
   toError() {
     return new LibsqlError(this.message, this.code ?? "SERVER_ERROR");
   }

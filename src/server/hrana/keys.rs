@@ -25,8 +25,8 @@ use crate::server::http::request::HttpRequest;
 use crate::server::http::statement::JsonSession;
 use crate::sqlite::tokens::tokens;
 use crate::sqlite::{Request, pragma};
-use quire_base::Permission;
 use quire_base::sql::{self, Verb};
+use quire_base::{Permission, RequestId};
 
 use super::streams::Baton;
 
@@ -125,12 +125,14 @@ impl Keyed {
             return Ok(());
         }
 
-        match self.store(&self.call.fingerprint()).await? {
-            Found::Nothing => {}
+        match self.store(&self.call.fingerprint()).await {
+            Ok(Found::Nothing) => {}
             // A baton works once, so no other attempt has run that COMMIT.
-            Found::ThisRequest if self.has_sent_commit => {}
-            Found::ThisRequest => return Err(executed()),
-            Found::Sealed => return Err(reused()),
+            Ok(Found::ThisRequest) if self.has_sent_commit => {}
+            Ok(Found::ThisRequest) => return Err(executed()),
+            Ok(Found::Sealed) => return Err(reused()),
+            Err(problem) if self.has_sent_commit => return Err(Problem::unknown(problem.message)),
+            Err(problem) => return Err(problem),
         }
         self.is_claimed = true;
         Ok(())
@@ -192,6 +194,16 @@ impl Keyed {
             }
         }
     }
+}
+
+/// Checks the key of a request that opens a stream, even if that request needs none. So a client
+/// hears of a restore before the COMMIT of its next transaction. Returns the key's id.
+pub(super) fn check_opening(
+    call: &HttpRequest,
+    session: &JsonSession,
+) -> Result<Option<RequestId>, Problem> {
+    let Some(key) = Key::of(call)?.filter(|_| !call.is_local()) else { return Ok(None) };
+    Ok(Some(key.once(call, session.session.database_id())?.id))
 }
 
 /// The error for the repeat of a request whose answer is not stored.

@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::response::Response;
 use futures::FutureExt as _;
 
-use super::keys::{Keyed, executed};
+use super::keys::{Keyed, check_opening, executed};
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
 use super::run::{self, Run};
 use super::streams::{Baton, Stream, StreamEnd, Streams};
@@ -240,6 +240,11 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         let session =
             JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
         let ticket = (!wanted.closes).then(|| streams.reserve(&call.client)).transpose()?;
+        if let (Some(ticket), None) = (&ticket, wanted.baton)
+            && let Some(key) = check_opening(call, &session)?
+        {
+            ticket.note_key(key, call.is_repeat());
+        }
         let mut stream = Stream::new(session, ticket);
         match (gone, decides) {
             (Some((carried, end)), Some(keyed)) => {

@@ -301,8 +301,8 @@ impl Run {
 
     /// Breaks the stream. Returns the error for the client.
     fn fail(&mut self, mut problem: Problem) -> Problem {
-        let says_not_executed = [StatusCode::SERVICE_UNAVAILABLE, StatusCode::GONE];
-        if self.has_committed && says_not_executed.contains(&problem.status) {
+        if self.has_committed && problem.status == StatusCode::SERVICE_UNAVAILABLE {
+            // That status says that nothing was executed.
             problem = unknown(&problem.message);
         } else if !self.is_new && problem.code == NOT_LEADER {
             // That code would repeat the request on a stream without this one's state.

@@ -25,7 +25,7 @@ use crate::server::http::problem::{OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRA
 use crate::server::http::statement::JsonSession;
 use crate::tls::random_text;
 use quire_base::memory::Held;
-use quire_base::{NodeId, limits};
+use quire_base::{NodeId, RequestId, limits};
 
 use super::carried::Carried;
 
@@ -73,6 +73,8 @@ impl Table {
 
 struct Entry {
     user: String,
+    /// Key of the request that has opened the stream.
+    key: Option<RequestId>,
     /// Number in the baton that the next request must show.
     sequence: u64,
     /// Each baton with a lower number came with a request that may have run statements.
@@ -82,6 +84,13 @@ struct Entry {
     is_blank: bool,
     /// Set once the stream must make room for another one.
     is_ending: bool,
+}
+
+impl Entry {
+    /// Ends the stream once it waits: it is given to a request that has gone.
+    fn end(&self) {
+        let _ = self.ask.try_send(oneshot::channel().0);
+    }
 }
 
 pub(super) struct Stream {
@@ -246,8 +255,15 @@ impl Streams {
         let now = client.member().env().clock.unix().as_micros();
         let id = u64::try_from(now).unwrap_or(0).max(table.last_id + 1);
         table.last_id = id;
-        let entry =
-            Entry { user, sequence: 0, used_below: 0, ask, is_blank: false, is_ending: false };
+        let entry = Entry {
+            user,
+            key: None,
+            sequence: 0,
+            used_below: 0,
+            ask,
+            is_blank: false,
+            is_ending: false,
+        };
         table.open.insert(id, entry);
         self.count.inc();
         Ok(Ticket { streams: self.clone(), id, asked, end: StreamEnd::Broken })
@@ -280,7 +296,7 @@ impl Streams {
             }
             if !is_due && has_key {
                 // The client lacks the next baton, so the stream must not keep its transaction.
-                let _ = entry.ask.try_send(oneshot::channel().0);
+                entry.end();
                 return Ok(Err(StreamEnd::AnswerLost));
             }
             if !is_due || entry.ask.try_send(give).is_err() {
@@ -316,6 +332,16 @@ impl Streams {
 }
 
 impl Ticket {
+    /// Notes the key of the stream's first request. A repeat ends the streams of earlier attempts:
+    /// their batons are lost, and they may hold the write slot.
+    pub(super) fn note_key(&self, key: RequestId, is_repeat: bool) {
+        let open = &mut self.streams.table.lock().open;
+        if is_repeat {
+            open.values().filter(|entry| entry.key == Some(key)).for_each(Entry::end);
+        }
+        open.entry(self.id).and_modify(|entry| entry.key = Some(key));
+    }
+
     /// Returns the baton for the next request.
     pub(super) fn baton(&self, carried: Carried) -> String {
         let sequence = self.streams.table.lock().open.get(&self.id).map_or(0, |it| it.sequence);

@@ -1,11 +1,12 @@
-//! One HTTP request: who makes it, what its path asks for, and its body. `leader` has its way to
-//! the member that must serve it.
+//! One HTTP request: who makes it, and its body. `name` has what its path asks for, and `leader`
+//! its way to the member that must serve it.
 //!
 //! *Invariant*: only a member can name the caller of a request. A forwarded request is not
 //! forwarded again. A request that waits while it counts as a client is in the list of sessions,
 //! and an operator can end it.
 
 mod leader;
+mod name;
 mod surrogates;
 mod upgraded;
 
@@ -36,13 +37,13 @@ use crate::member::events::lags::Lags;
 use crate::member::{Failure, Member};
 use crate::metrics::series;
 use crate::server::client::records::SessionRecord;
-use crate::server::client::{Client, Protocol, Replica, SessionOptions, memory};
+use crate::server::client::{Client, Protocol, memory};
 use crate::server::context::ConnectionContext;
 use crate::server::net::accepted::Origin;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_backup::owner::cluster_name;
 use quire_base::memory::Held;
-use quire_base::{DatabaseName, Freshness, Permission, ReadLevel, limits};
+use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_client::wire::CLUSTER_HEADER;
 
 use super::generations::Generations;
@@ -63,19 +64,6 @@ pub(crate) const KEY_HEADER: &str = "idempotency-key";
 
 /// Header that says: an earlier attempt of this request may still be on its way.
 const REPEAT_HEADER: &str = "quire-repeat";
-
-/// Database of a URL without one.
-const MAIN: &str = "main";
-
-/// Endings of a database's name in a path. libSQL's clients permit no options in a URL's query.
-const LOCAL: &str = "@local";
-
-/// Suffix of a name that asks for that read level, whatever the level of the database is.
-const LINEARIZABLE: &str = "@linearizable";
-const EXTENDED_CODES: &str = "@extended_codes";
-
-/// Last suffix of a name. It changes nothing here, but 0.17 refuses it, and ignores Hrana's keys.
-const ONCE: &str = "@once";
 
 /// Pause between two attempts to reach a leader.
 const LEADER_PAUSE: Duration = Duration::from_millis(25);
@@ -446,54 +434,6 @@ impl RequestParts {
     /// Returns a hash of the body, to notice a key that is used for another request.
     pub(crate) fn fingerprint(&self) -> [u8; 16] {
         super::once::hash(self.body.get().map_or(&[], |body| body))
-    }
-
-    /// True when the path asks for this member's own copy: `/db/NAME@local/`.
-    pub(crate) fn is_local(&self) -> bool {
-        self.name_without_codes().ends_with(LOCAL)
-    }
-
-    /// True when the path asks for SQLite's extended codes: `/db/NAME@extended_codes/`.
-    pub(super) fn wants_extended_codes(&self) -> bool {
-        self.name_without_once().ends_with(EXTENDED_CODES)
-    }
-
-    fn name_without_once(&self) -> &str {
-        let name = self.name.as_deref().unwrap_or(MAIN);
-        name.strip_suffix(ONCE).unwrap_or(name)
-    }
-
-    fn name_without_codes(&self) -> &str {
-        let name = self.name_without_once();
-        name.strip_suffix(EXTENDED_CODES).unwrap_or(name)
-    }
-
-    /// Returns the database of the path, which may be no valid name.
-    pub(crate) fn database_text(&self) -> &str {
-        let name = self.name_without_codes();
-        name.strip_suffix(LOCAL).or(name.strip_suffix(LINEARIZABLE)).unwrap_or(name)
-    }
-
-    pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
-        DatabaseName::new(self.database_text()).map_err(|error| Problem::bad("BAD_REQUEST", error))
-    }
-
-    /// Like [`HttpRequest::database`], for a drop or a replacement. With `@local` the client may
-    /// mean one member's copy, and would lose that of each member.
-    pub(crate) fn database_to_destroy(&self) -> Result<DatabaseName, Problem> {
-        if self.is_local() { Err(Problem::local_write()) } else { self.database() }
-    }
-
-    /// Returns the options that the path asks for. Only `main` is created by its first use.
-    pub(crate) fn session_options(&self) -> SessionOptions {
-        let (replica, level) = if self.is_local() {
-            (Replica::ReadOnly, Some(ReadLevel::Local.into()))
-        } else {
-            let is_named = self.name_without_codes().ends_with(LINEARIZABLE);
-            (Replica::Leader, is_named.then_some(ReadLevel::Linearizable.into()))
-        };
-        let creates = replica == Replica::Leader && self.database_text() == MAIN;
-        SessionOptions { replica, level, creates, ..SessionOptions::default() }
     }
 
     /// Fails unless the client may read the database of the path, and this node has room for it.

@@ -51,6 +51,7 @@ const WORKS = {
     await create(tx, name);
     await create(tx, name);
   }))],
+  prismaArray: [2, (name) => retrying(() => prisma.$transaction([create(prisma, name), create(prisma, name)]))],
   prismaRefused: [/P2002/, () => create(prisma, "taken")],
 };
 

@@ -11,6 +11,8 @@ import { createServer } from "node:http";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { drizzle } from "drizzle-orm/libsql";
+
 import { PrismaClient } from "../generated/index.js";
 import { AUTHORS, FILES, PrismaQuire, SERVERS, ask, column, createClient, fileStore, pass, relayTo, retrying, urlOf } from "./support.mjs";
 
@@ -83,7 +85,7 @@ await waiting;
 
 // A write after a restore is ordinary, although the client's position is of the old database.
 await ask("replace fresh");
-await fresh.execute("INSERT INTO t VALUES (2)");
+await fresh.migrate(["INSERT INTO t VALUES (2)"]);
 same(await column(fresh, "SELECT n FROM t"), [1, 2]);
 
 // A script whose answer is lost runs once, and the client says that it does not know.
@@ -124,16 +126,50 @@ await assert.rejects(prisma.$transaction((tx) => tx.author.create({ data: { name
 await assert.rejects(prisma.book.create({ data: { title: "x", authorId: 99 } }), { code: "P2003" });
 
 // A user's text in an error does not make `retrying` repeat.
+const failure = (code) => Object.assign(new Error(code), { code });
 for (const [error, expected] of [
-  [new Error("Failed query", { cause: new Error("TRANSACTION_LOST: the leader has changed") }), 2],
-  [new Error("SQLITE_BUSY: database is locked"), 2],
-  [new Error("params: SQLITE_BUSY: database is locked", { cause: new Error("OUTCOME_UNKNOWN: lost") }), 1],
-  [new Error("SQLITE_CONSTRAINT: UNIQUE constraint failed"), 1],
+  [new Error("Failed query", { cause: failure("TRANSACTION_LOST") }), 2],
+  [failure("SQLITE_BUSY"), 2],
+  [failure("STREAM_EXPIRED"), 2],
+  [new Error("params: SQLITE_BUSY: database is locked", { cause: failure("OUTCOME_UNKNOWN") }), 1],
+  [failure("SQLITE_CONSTRAINT"), 1],
   [undefined, 1],
 ]) {
   let runs = 0;
   await retrying(async () => ++runs === 1 && Promise.reject(error)).catch((thrown) => same(thrown, error));
   same(runs, expected, error?.message);
+}
+
+// The leader changes at each place of each form of a transaction, and `retrying` runs it again.
+const db = drizzle({ client: shop });
+const insert = (on, name) => on.run(`INSERT INTO Author (name) VALUES ('${name}')`);
+const hooked = new PrismaQuire(urlOf("shop"));
+const { createClient: open } = hooked;
+let beforeCommit;
+hooked.createClient = (config) => {
+  const client = open.call(hooked, config);
+  const { transaction: begin } = client;
+  client.transaction = async (mode) => {
+    const transaction = await begin(mode);
+    const { commit } = transaction;
+    transaction.commit = () => beforeCommit().then(commit);
+    return transaction;
+  };
+  return client;
+};
+const late = new PrismaClient({ adapter: hooked });
+for (const [name, work] of Object.entries({
+  outer: (name, fault) => db.transaction((tx) => insert(tx, name).then(fault).then(() => tx.run("SELECT 1"))),
+  nested: (name, fault) => db.transaction((tx) => tx.transaction((inner) => insert(inner, name).then(fault))),
+  callback: (name) => late.$transaction((tx) => tx.author.create({ data: { name } })),
+  array: (name) => late.$transaction([late.author.create({ data: { name } }), late.author.count()]),
+  related: (name) => late.author.create({ data: { name, books: { create: { title: name } } } }),
+})) {
+  let runs = 0;
+  beforeCommit = async () => runs === 1 && ask("transfer leadership");
+  await retrying(() => ++runs && work(name, beforeCommit));
+  assert.ok(runs > 1, name);
+  same(await column(shop, `SELECT count(*) FROM Author WHERE name = '${name}'`), [1], name);
 }
 
 // One address is enough: the client learns the others, and its store keeps them for the next start.

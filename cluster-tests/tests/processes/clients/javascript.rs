@@ -62,6 +62,7 @@ impl Program {
                     let id = cluster.all().find(|id| cluster.address(*id) == address);
                     cluster.kill(id.context("a member")?)?;
                 }
+                Some(("transfer", _)) => self.secure.cluster.transfer(None).await?,
                 Some(("replace", name)) => {
                     let mut admin = self.secure.as_admin().await?;
                     let file = admin.send(&format!("GET /db/{name}/file"), "").await?.body;

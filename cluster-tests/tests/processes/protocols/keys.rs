@@ -1,7 +1,7 @@
 //! `Idempotency-Key` on Hrana's routes. A client that has lost an answer sends its request again.
 
 use anyhow::{Context as _, Result, ensure};
-use cluster_tests::{Cluster, wait_for};
+use cluster_tests::{Cluster, Options, wait_for};
 use serde_json::{Value, json};
 
 use super::{Http, Reply, execute, follower};
@@ -177,6 +177,21 @@ async fn a_repeated_commit_tells_whether_it_was_stored() -> Result<()> {
     Ok(())
 }
 
+/// The client has lost the answer to its BEGIN. The repeat must not wait for that transaction.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_repeated_begin_ends_the_first() -> Result<()> {
+    let options = Options::new(1).set("timeouts.idle_writer", "20s").set("timeouts.busy", "30s");
+    let cluster = Cluster::start_with(options).await?;
+    let mut http = Http::plain(cluster.address(1));
+    http.create("shop", "CREATE TABLE t(n)").await?;
+    let requests = [execute("PRAGMA busy_timeout = 3000"), execute("BEGIN IMMEDIATE")];
+    let body = json!({ "requests": requests });
+    http.set("idempotency-key", "begin");
+    succeeds(&http.send(PIPELINE, &body).await?)?;
+    http.set("quire-repeat", "1");
+    succeeds(&http.send(PIPELINE, &body).await?)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_restore_the_outcome_is_unknown_and_nothing_runs() -> Result<()> {
     let (cluster, mut http) = start(1).await?;
@@ -198,6 +213,11 @@ async fn after_a_restore_the_outcome_is_unknown_and_nothing_runs() -> Result<()>
     ensure!(http.send_bytes("PUT /db/shop/file?replace", empty).await?.status == 200);
     for (key, body) in &requests {
         send(&cluster, 1, key, body).await?.refuses(410, "KEY_FORGOTTEN").context(key.clone())?;
+    }
+    let setting = batch(&["PRAGMA recursive_triggers = ON", "INSERT INTO t VALUES(4)"]);
+    for body in [alone(setting), json!({ "requests": [execute("BEGIN")] })] {
+        let refused = send(&cluster, 1, &format!("{position}.new"), &body).await?;
+        refused.refuses(410, "KEY_FORGOTTEN")?;
     }
     assert_eq!(stored(&mut http).await?, Value::Null);
     Ok(())

@@ -76,7 +76,8 @@ async fn a_short_transaction_finishes_and_a_long_one_frees_the_slot() -> Result<
         tokio::task::block_in_place(|| cluster.stop(id))?;
         let _transaction = commit.await?.with_context(|| format!("by socket: {by_socket}"))?;
 
-        let deleted = leader.rows("shop", "PRAGMA busy_timeout = 1000; DELETE FROM t RETURNING n").await?;
+        let deleted =
+            leader.rows("shop", "PRAGMA busy_timeout = 1000; DELETE FROM t RETURNING n").await?;
         assert_eq!(deleted, if is_short { json!([[1]]) } else { json!([]) });
         cluster.restart(id)?;
         let mut http = Http::plain(&address);
