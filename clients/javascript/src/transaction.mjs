@@ -18,7 +18,10 @@ export function withTrueErrors(transaction) {
   /** @type {LibsqlError | undefined} */
   let closedBy;
 
-  /** @param {LibsqlError} error */
+  /**
+   * @param {LibsqlError} error
+   * @returns {never}
+   */
   function explain(error) {
     // An ORM answers an error with a ROLLBACK TO, and throws the error of that.
     if (closedBy && error.code === "TRANSACTION_CLOSED") throw closedBy;

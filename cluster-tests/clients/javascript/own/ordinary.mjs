@@ -144,10 +144,10 @@ for (const [error, expected] of [
 const db = drizzle({ client: shop });
 const insert = (on, name) => on.run(`INSERT INTO Author (name) VALUES ('${name}')`);
 const hooked = new PrismaQuire(urlOf("shop"));
-const { createClient: open } = hooked;
+const { createClient: make } = hooked;
 let beforeCommit;
 hooked.createClient = (config) => {
-  const client = open.call(hooked, config);
+  const client = make.call(hooked, config);
   const { transaction: begin } = client;
   client.transaction = async (mode) => {
     const transaction = await begin(mode);
