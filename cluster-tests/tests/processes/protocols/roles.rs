@@ -56,7 +56,7 @@ const SQL: &[(&str, Who)] = &[
     ("PRAGMA ignore_check_constraints = 1; PRAGMA ignore_check_constraints = 0", Schema),
     ("DELETE FROM t WHERE rowid = 2", Write),
     ("CREATE TABLE $(n PRIMARY KEY)", Schema),
-    ("CREATE TABLE IF NOT EXISTS t(n); CREATE VIEW IF NOT EXISTS t AS SELECT 1", Write),
+    ("CREATE TABLE IF NOT EXISTS t(n); CREATE VIEW IF NOT EXISTS t AS SELECT 1", Read),
     ("CREATE TABLE IF NOT EXISTS $(n)", Schema),
     ("CREATE TABLE IF NOT EXISTS main.$ AS SELECT 1", Schema),
     ("CREATE VIEW IF NOT EXISTS $ AS SELECT 1", Schema),

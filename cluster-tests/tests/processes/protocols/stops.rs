@@ -68,7 +68,7 @@ async fn a_short_transaction_finishes_and_a_long_one_frees_the_slot() -> Result<
                 return anyhow::Ok(transaction);
             }
             // This waits less than `wait_for`, because the follower waits only for a second.
-            while !probe.send("GET /readyz", "").await?.text().contains("it stops") {
+            while !probe.send("GET /readyz?rollout", "").await?.text().contains("it stops") {
                 tokio::time::sleep(Duration::from_millis(5)).await;
             }
             transaction.run("COMMIT").await.map(|()| transaction)
