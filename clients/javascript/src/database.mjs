@@ -37,7 +37,7 @@ export function openClient(settings) {
   const close = client.close.bind(client);
   client.close = () => {
     close();
-    transport.closeIdle();
+    transport.close();
   };
   return client;
 }

@@ -4,6 +4,7 @@
 import { LibsqlError } from "@libsql/client/http";
 
 import { search } from "./search.mjs";
+import { isAddress } from "./settings.mjs";
 import { Unanswered } from "./transport.mjs";
 
 /** @import { Found } from "./search.mjs" */
@@ -32,6 +33,8 @@ export class Members {
   /** @type {string[]} */
   #learned = [];
   #loaded;
+  /** What the store has, as JSON. */
+  #stored = "";
   /** @type {string | undefined} */
   #chosen;
   /** Counts the members that were left. Without a leader, the members take turns. */
@@ -156,7 +159,8 @@ export class Members {
     const stored = await config.serverStore?.get();
     if (stored?.given.join() !== addresses.join()) return;
     this.#cluster = stored.cluster;
-    this.#learned = [...stored.members];
+    this.#learned = stored.members.filter(isAddress);
+    this.#stored = JSON.stringify(stored);
   }
 
   /** @param {string} address */
@@ -169,10 +173,12 @@ export class Members {
 
     /** @type {{ address: string }[]} */
     const listed = JSON.parse(answer.body.toString()).members;
-    const members = listed.map((it) => it.address).filter((it) => /:\d+$/.test(it));
-    if (members.join() === this.#learned.join()) return;
-    this.#learned = members;
-    await this.#settings.config.serverStore?.set({ given: this.#settings.addresses, cluster, members });
+    this.#learned = listed.map((it) => it.address).filter(isAddress);
+
+    const servers = { given: this.#settings.addresses, cluster, members: this.#learned };
+    if (JSON.stringify(servers) === this.#stored) return;
+    this.#stored = JSON.stringify(servers);
+    await this.#settings.config.serverStore?.set(servers);
   }
 }
 

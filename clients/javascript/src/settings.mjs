@@ -34,6 +34,9 @@ const SETTINGS = new Map([
   ["timeout", /^[1-9]\d{0,5}(ms|s)$/],
 ]);
 
+/** @param {string} text */
+export const isAddress = (text) => ADDRESS.test(text) && URL.canParse(`http://${text}`);
+
 /** @param {string} why */
 const invalid = (why) => new LibsqlError(why, "URL_INVALID");
 
@@ -50,8 +53,7 @@ export function readSettings(urlOrConfig) {
 
   const addresses = [...new Set(parts.addresses.split(",").map((address) => address.trim()))];
   for (const address of addresses) {
-    const isValid = ADDRESS.test(address) && URL.canParse(`http://${address}`);
-    if (!isValid) throw invalid(`the address "${address}" is invalid: write host:port`);
+    if (!isAddress(address)) throw invalid(`the address "${address}" is invalid: write host:port`);
   }
 
   const query = readQuery(parts.query ?? "");

@@ -68,6 +68,8 @@ export class Unanswered extends Error {
 export class Transport {
   #agent;
   #hasTls;
+  /** @type {Set<() => void>} Aborts each open question of `sendWithin`. */
+  #questions = new Set();
 
   /** @param {import("node:tls").SecureContextOptions | undefined} tls */
   constructor(tls) {
@@ -116,10 +118,16 @@ export class Transport {
   async sendWithin(address, request, timeoutMs) {
     const { answer, abort } = this.send(address, request);
     const timer = setTimeout(abort, timeoutMs);
-    return answer.finally(() => clearTimeout(timer));
+    this.#questions.add(abort);
+    return answer.finally(() => {
+      clearTimeout(timer);
+      this.#questions.delete(abort);
+    });
   }
 
-  closeIdle() {
+  /** Leaves only the calls that are on their way, so that the program can end. */
+  close() {
+    for (const abort of this.#questions) abort();
     for (const socket of Object.values(this.#agent.freeSockets).flat()) socket?.destroy();
   }
 }

@@ -150,7 +150,7 @@ impl Keyed {
         match self.store(NOT_STORED).await {
             Ok(Found::Nothing | Found::Sealed) => Ok(()),
             Ok(Found::ThisRequest) | Err(_) => {
-                Err(Problem::unknown("an earlier attempt may have succeeded, so send it again"))
+                Err(Problem::unknown("an earlier attempt with this key may have written"))
             }
         }
     }

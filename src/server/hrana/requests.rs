@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use super::keys::{Keyed, check_opening, executed};
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
 use super::run::{self, Run};
-use super::streams::{Baton, Stream, StreamEnd, Streams};
+use super::streams::{Baton, Purpose, Stream, StreamEnd, Streams};
 use super::{relayed, repeat};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
@@ -198,17 +198,19 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         let (call, work) = (call.clone(), &work);
         respond(content_type, move |out| work(run, out).inspect(move |_| drop(call)))
     };
+    let controls = wanted.baton.map(|_| (wanted.controls)()).unwrap_or_default();
     let keyed = Keyed::of(call, wanted.baton, wanted.judge)?;
     // The key tells the outcome of a lost transaction, so its stream's member need not be asked.
-    let decides =
-        keyed.as_ref().filter(|it| it.is_in_transaction() && (wanted.controls)().may_store());
+    let decides = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
 
     let mut gone = None;
     if let Some(baton) = wanted.baton {
         let end = if baton.node == call.member().id() {
             let has_key = call.header(KEY_HEADER).is_some()
                 && (keyed.is_some() || !baton.carried.in_transaction);
-            match Box::pin(streams.take(&call.client, baton, wanted.only_closes, has_key)).await? {
+            let has_statements = controls.may_store() || controls.has_rollback;
+            let purpose = Purpose { only_closes: wanted.only_closes, has_statements, has_key };
+            match Box::pin(streams.take(&call.client, baton, purpose)).await? {
                 Ok(mut stream) => {
                     stream.session.serve(call);
                     return answer(Run::new(stream, false).with_key(keyed.clone())).await;
@@ -229,7 +231,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         let must_tell_doubt = end == StreamEnd::AnswerLost
             && decides.is_none()
             && call.member().leading_term().is_err()
-            && (wanted.controls)().has_commit;
+            && controls.has_commit;
         if wanted.only_closes || must_tell_doubt {
             return Err(end.problem());
         }
@@ -243,7 +245,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         if let (Some(ticket), None) = (&ticket, wanted.baton)
             && let Some(key) = check_opening(call, &session)?
         {
-            ticket.note_key(key, call.is_repeat());
+            ticket.note_key(key, call.is_repeat())?;
         }
         let mut stream = Stream::new(session, ticket);
         match (gone, decides) {
@@ -251,7 +253,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
                 if !Box::pin(keyed.is_stored()).await? {
                     return Err(end.not_stored());
                 }
-                if !(wanted.controls)().only_commits() {
+                if !controls.only_commits() {
                     return Err(executed());
                 }
                 Box::pin(stream.replace_committed(carried, end)).await?;

@@ -21,7 +21,9 @@ use tokio::sync::{mpsc, oneshot};
 use crate::member::Member;
 use crate::metrics::{Counter, Gauge, Series, series};
 use crate::server::client::Client;
-use crate::server::http::problem::{OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST};
+use crate::server::http::problem::{
+    KEY_INVALID, OUTCOME_UNKNOWN, Problem, STREAM_EXPIRED, TRANSACTION_LOST,
+};
 use crate::server::http::statement::JsonSession;
 use crate::tls::random_text;
 use quire_base::memory::Held;
@@ -31,6 +33,8 @@ use super::carried::Carried;
 
 /// Number of ended streams for which the reason is remembered.
 const ENDED_MAX: usize = 4096;
+
+const REPEATED_MAX: usize = 256;
 
 /// Position of the [`Carried`] state in a baton: the last two bytes of the sequence number.
 const CARRIED_AT: usize = 22;
@@ -50,6 +54,8 @@ struct Table {
     open: BTreeMap<u64, Entry>,
     /// The streams that ended last.
     ended: VecDeque<Ended>,
+    /// The keys of the last repeats that have opened a stream.
+    repeated: VecDeque<RequestId>,
 }
 
 struct Ended {
@@ -179,6 +185,15 @@ impl StreamEnd {
     }
 }
 
+/// What the request that shows a baton does.
+#[derive(Clone, Copy)]
+pub(super) struct Purpose {
+    pub only_closes: bool,
+    pub has_statements: bool,
+    /// Set if the request may be a repeat, which its key makes safe.
+    pub has_key: bool,
+}
+
 pub(super) struct Baton {
     pub node: NodeId,
     id: u64,
@@ -271,13 +286,11 @@ impl Streams {
 
     /// Takes the stream of a baton. Waits if the stream still sends the answer of a cursor.
     /// Returns the reason for its end if the stream is gone, and a new one may replace it.
-    /// `has_key`: the request may be a repeat, which its key makes safe.
     pub(super) async fn take(
         &self,
         client: &Client,
         baton: &Baton,
-        only_closes: bool,
-        has_key: bool,
+        Purpose { only_closes, has_statements, has_key }: Purpose,
     ) -> Result<Result<Stream, StreamEnd>, Problem> {
         let signed = self.sign(baton.id, baton.sequence, baton.carried);
         if !bool::from(signed[24..].ct_eq(&baton.signature)) {
@@ -304,7 +317,7 @@ impl Streams {
             }
             (entry.sequence, entry.is_blank) = (entry.sequence + 1, false);
             last_sequence = entry.sequence;
-            if !only_closes {
+            if has_statements {
                 entry.used_below = entry.sequence;
             }
         } else {
@@ -332,14 +345,19 @@ impl Streams {
 }
 
 impl Ticket {
-    /// Notes the key of the stream's first request. A repeat ends the streams of earlier attempts:
-    /// their batons are lost, and they may hold the write slot.
-    pub(super) fn note_key(&self, key: RequestId, is_repeat: bool) {
-        let open = &mut self.streams.table.lock().open;
+    /// Notes the key of the stream's first request. Nobody gets the baton of an earlier attempt, whose
+    /// stream may hold the write slot. So a repeat ends that stream, and a late attempt is refused.
+    pub(super) fn note_key(&self, key: RequestId, is_repeat: bool) -> Result<(), Problem> {
+        let Table { open, repeated, .. } = &mut *self.streams.table.lock();
         if is_repeat {
             open.values().filter(|entry| entry.key == Some(key)).for_each(Entry::end);
+            repeated.truncate(REPEATED_MAX - 1);
+            repeated.push_front(key);
+        } else if repeated.contains(&key) {
+            return Err(Problem::bad(KEY_INVALID, "a repeat of this request has come first"));
         }
         open.entry(self.id).and_modify(|entry| entry.key = Some(key));
+        Ok(())
     }
 
     /// Returns the baton for the next request.

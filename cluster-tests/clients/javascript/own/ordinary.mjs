@@ -174,9 +174,11 @@ for (const [name, work] of Object.entries({
 
 // One address is enough: the client learns the others, and its store keeps them for the next start.
 const config = { url: urlOf("shop", [SERVERS[0]]), serverStore: fileStore(`${FILES}/servers.json`) };
+// The store is from an earlier cluster at these addresses.
+await config.serverStore.set({ given: [SERVERS[0]], cluster: stranger.cluster, members: [...SERVERS, "a:99999"] });
 const first = createClient(config);
 await first.execute("SELECT 1");
-while (!(await config.serverStore.get())) await sleep(10);
+while ((await config.serverStore.get()).cluster === stranger.cluster) await sleep(10);
 same((await config.serverStore.get()).members.toSorted(), SERVERS.toSorted());
 await ask(`kill ${SERVERS[0]}`);
 for (const client of [first, createClient(config)]) await client.execute("INSERT INTO Author (name) VALUES ('later')");

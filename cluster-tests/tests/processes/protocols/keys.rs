@@ -189,7 +189,10 @@ async fn a_repeated_begin_ends_the_first() -> Result<()> {
     http.set("idempotency-key", "begin");
     succeeds(&http.send(PIPELINE, &body).await?)?;
     http.set("quire-repeat", "1");
-    succeeds(&http.send(PIPELINE, &body).await?)
+    succeeds(&http.send(PIPELINE, &body).await?)?;
+
+    // Nor may an attempt that comes late take the write slot.
+    send(&cluster, 1, "begin", &body).await?.refuses(400, "KEY_INVALID")
 }
 
 #[tokio::test(flavor = "multi_thread")]

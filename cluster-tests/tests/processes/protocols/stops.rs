@@ -74,7 +74,7 @@ async fn a_short_transaction_finishes_and_a_long_one_frees_the_slot() -> Result<
             transaction.run("COMMIT").await.map(|()| transaction)
         });
         tokio::task::block_in_place(|| cluster.stop(id))?;
-        let _transaction = commit.await?.with_context(|| format!("by socket: {by_socket}"))?;
+        let mut transaction = commit.await?.with_context(|| format!("by socket: {by_socket}"))?;
 
         let deleted =
             leader.rows("shop", "PRAGMA busy_timeout = 1000; DELETE FROM t RETURNING n").await?;
@@ -82,6 +82,10 @@ async fn a_short_transaction_finishes_and_a_long_one_frees_the_slot() -> Result<
         cluster.restart(id)?;
         let mut http = Http::plain(&address);
         wait_for("the follower", async || Ok(http.ok("GET /readyz", "").await.ok())).await?;
+        if !is_short && !by_socket {
+            let refused = transaction.run("COMMIT").await.err().context("a failure")?;
+            ensure!(refused.to_string().contains("rolled back"), "{refused}");
+        }
     }
     Ok(())
 }
