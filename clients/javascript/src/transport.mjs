@@ -6,6 +6,8 @@ import { createSecureContext } from "node:tls";
 
 import { LibsqlError } from "@libsql/client/http";
 
+import { rememberingLookup } from "./names.mjs";
+
 /** The node closes an unused connection after 120 s. */
 const IDLE_MS_MAX = 60_000;
 
@@ -73,7 +75,7 @@ export class Transport {
 
   /** @param {import("node:tls").SecureContextOptions | undefined} tls */
   constructor(tls) {
-    const options = { keepAlive: true, timeout: IDLE_MS_MAX };
+    const options = { keepAlive: true, timeout: IDLE_MS_MAX, lookup: rememberingLookup() };
     this.#hasTls = tls !== undefined;
     this.#agent = tls ? new https.Agent({ ...options, secureContext: createSecureContext(tls) }) : new http.Agent(options);
   }

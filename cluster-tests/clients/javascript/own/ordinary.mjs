@@ -10,9 +10,11 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
 import { drizzle } from "drizzle-orm/libsql";
 
+import { rememberingLookup } from "../../../../clients/javascript/src/names.mjs";
 import { PrismaClient } from "../generated/index.js";
 import { AUTHORS, FILES, PrismaQuire, SERVERS, ask, column, createClient, fileStore, pass, relayTo, retrying, urlOf } from "./support.mjs";
 
@@ -118,6 +120,13 @@ const stranger = { given: [DEAD], cluster: "0123456789abcdef", members: [OTHER] 
 await assert.rejects(plain(DEAD, stranger).execute("DELETE FROM t"), { code: "UNAVAILABLE", message: /ECONNREFUSED/ });
 await assert.rejects(plain([OTHER, SERVERS[0]]).execute("DELETE FROM t"), /different clusters/);
 same(await column(lossy, "SELECT count(*) FROM t"), [3]);
+
+// A name takes its new address if the name server answers, and else its last one.
+const at = (address) => async () => [{ address, family: 4 }];
+const replies = [at("10.0.0.1"), at("10.0.0.2"), () => Promise.reject(new Error("down")), () => new Promise(() => {})];
+const lookUp = promisify(rememberingLookup(() => replies.shift()()));
+for (const expected of ["10.0.0.1", "10.0.0.2", "10.0.0.2", "10.0.0.2"]) same(await lookUp("member", {}), expected);
+same(await column(createClient(`quire://${OTHER.replace("127.0.0.1", "localhost")}/alone`), "SELECT 1"), [1]);
 
 // Prisma gets the codes that it gets from a file.
 const prisma = new PrismaClient({ adapter: new PrismaQuire(urlOf("shop")) });
