@@ -32,7 +32,8 @@ struct Filling {
 
 pub(super) fn begin(dir: &Path, bytes: u64) -> Result<Box<dyn NewCopy>> {
     let disk: Arc<dyn Disk> = RealDisk::open(dir)?;
-    let (needed, free) = (ByteSize(bytes), ByteSize(disk.available_bytes()?));
+    let needed = ByteSize(bytes);
+    let free = ByteSize(disk.available_bytes()?);
     let place = dir.parent().unwrap_or(dir).display();
     ensure!(needed < free, "the copy needs {needed}, but {place} has {free}: set TMPDIR");
 

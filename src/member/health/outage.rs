@@ -42,7 +42,8 @@ impl Outage {
     /// pod while an updated one is not ready.
     pub(crate) fn advice_for_kubernetes(&self) -> Option<String> {
         let silent = self.voices.iter().filter(|(_, voice)| *voice != Reachability::Answers);
-        let (mut pods, mut namespace) = (String::new(), None);
+        let mut pods = String::new();
+        let mut namespace = None;
         for (address, _) in silent {
             let labels = Vec::from_iter(address::host(address::for_members(address)).split('.'));
             if let [pod, _, of, "svc", ..] = labels[..] {

@@ -102,10 +102,10 @@ impl Membership {
 
     /// Returns an error if this node was removed.
     pub(crate) fn check_belongs(&self) -> Result<(), Failure> {
-        match self.is_removed() {
-            true => Err(Failure::Stopped(REMOVED.to_owned())),
-            false => Ok(()),
+        if self.is_removed() {
+            return Err(Failure::Stopped(REMOVED.to_owned()));
         }
+        Ok(())
     }
 
     /// Answers `Question::Describe`. `promises` is the body of the question. The leader's role

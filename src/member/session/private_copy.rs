@@ -45,7 +45,9 @@ impl Database for PrivateCopy {
             transaction_bytes_max: self.options.transaction_bytes_max.min(self.room_bytes),
             ..self.options.clone()
         };
-        let (store, account, executor) = (self.store.clone(), self.account.clone(), self.executor);
+        let store = self.store.clone();
+        let account = self.account.clone();
+        let executor = self.executor;
         Box::pin(async move {
             let opened = executor.blocking(move || Connection::open(store, &options)).await;
             let connection = Box::new(opened.ok_or_else(ended)?.map_err(classify)?);

@@ -54,7 +54,8 @@ impl NodeGate {
     /// Tells the other members that the update has failed here.
     pub(super) async fn tell_of_failure(&self, error: &str) {
         let error = Bytes::from(error[..error.floor_char_boundary(ERROR_BYTES_MAX)].to_owned());
-        let (network, members) = (self.member.network(), self.member.leadership().members);
+        let network = self.member.network();
+        let members = self.member.leadership().members;
         let others = members.iter().filter(|member| member.id != self.member.id());
         // A member that misses this still names the member that it waits for.
         let told = others.map(|to| {

@@ -100,7 +100,8 @@ impl NodeGate {
     }
 
     fn private_copy(&self, store: Arc<Store>, bytes_max: u64) -> PrivateCopy {
-        let (config, env) = (self.member.config(), self.member.env());
+        let config = self.member.config();
+        let env = self.member.env();
         let pages = self.member.catalog().spill_space();
         let account = self.member.memory().open_account();
         let time_limit = |max| TimeLimit { clock: env.clock.clone(), max };

@@ -57,7 +57,7 @@ enum Kind {
 /// What is stored under a key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Found {
-    /// It had nothing, until now.
+    /// The key was free, and this attempt has taken it.
     Nothing,
     Sealed,
     ThisRequest,
