@@ -46,6 +46,9 @@ const HEARTBEAT_TIMEOUT_MS: u64 = 15_000;
 /// Flag of Hello: the columns of a query come with their declared types.
 const HELLO_DECLARED_TYPES: u64 = 8;
 
+/// Flag of Hello: many rows may come column by column.
+const HELLO_COLUMNS: u64 = 16;
+
 /// Id of a connection's open database. There is at most one.
 const DATABASE_ID: u64 = 0;
 
@@ -87,6 +90,8 @@ pub(crate) struct DqliteConnection {
     version: u64,
     /// Set by [`HELLO_DECLARED_TYPES`].
     wants_types: bool,
+    /// Set by [`HELLO_COLUMNS`].
+    takes_columns: bool,
     /// True if the client has given itself an id, as dqlite's Python client does.
     has_client_id: bool,
     /// True if such a client had a transaction when its present request began.
@@ -124,6 +129,7 @@ impl DqliteConnection {
             legacy: handshake == Handshake::Legacy,
             version: 0,
             wants_types: false,
+            takes_columns: false,
             has_client_id: false,
             is_python_transaction: false,
             options: SessionOptions { creates: true, ..SessionOptions::default() },
@@ -299,6 +305,7 @@ impl DqliteConnection {
             if has(HELLO_FOLLOWER_READS) { Replica::Any } else { Replica::Leader };
         self.options.creates = !has(HELLO_NO_CREATE);
         self.wants_types = has(HELLO_DECLARED_TYPES);
+        self.takes_columns = has(HELLO_COLUMNS);
         if let Some(session) = self.session().filter(|_| has(HELLO_NO_TIME_LIMIT)) {
             session.exempt_transaction();
         }

@@ -44,6 +44,8 @@ pub(crate) struct RowsSink {
     takes_nul: bool,
     /// Set when the client wants each column's declared type after its name.
     pub names_types: bool,
+    /// Set when the client decodes the message Columns.
+    pub takes_columns: bool,
 }
 
 impl RowsSink {
@@ -62,6 +64,7 @@ impl RowsSink {
             delivery: Delivery::Hold,
             takes_nul,
             names_types: false,
+            takes_columns: false,
         })
     }
 
@@ -128,6 +131,9 @@ impl RowSink for Box<RowsSink> {
         } else {
             self.make_room(&[])?;
             self.encoder = RowsEncoder::new(columns.iter().map(|column| column.name.as_bytes()));
+        }
+        if self.takes_columns {
+            self.encoder.allow_columns();
         }
         self.declared = columns.iter().map(|column| Declared::of(column.declared)).collect();
         Ok(())

@@ -18,6 +18,7 @@
 //! | `databases` | the bodies of the requests Catalog, Import and Schedule |
 //! | `files` | the answer to Dump: the only message that may be too large to hold in memory |
 //! | `rows` | result rows, encoded without an allocation per value |
+//! | `columns` | the same rows column by column, for clients that ask for that |
 //!
 //! This module opens no socket, never waits, and knows nothing about SQLite or leadership. Decoding
 //! never panics. Decoding allocates at most a small multiple of the bytes that arrived, even if a
@@ -30,6 +31,7 @@
 #![cfg_attr(not(test), deny(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod code;
+mod columns;
 pub mod databases;
 pub mod error;
 pub(crate) mod field;

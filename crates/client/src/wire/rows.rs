@@ -15,14 +15,17 @@ use bytes::{BufMut, BytesMut};
 
 use super::error::WireError;
 use super::field::{Fields, WORD, len_u64, padding, put_text};
-use super::frame;
 use super::response::kind;
+use super::{Header, columns, frame};
 use crate::types::value::ValueRef;
 
 /// Marker of the last message.
 const DONE: u64 = u64::MAX;
 /// Marker of every message except the last.
 const PART: u64 = 0xEEEE_EEEE_EEEE_EEEE;
+
+/// A message is worth its form as columns from this many rows on.
+const COLUMNS_ROWS_MIN: usize = 16;
 
 /// End of a Rows message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +37,10 @@ pub enum End {
 }
 
 impl End {
+    pub(super) fn marker(self) -> u64 {
+        if self == End::Done { DONE } else { PART }
+    }
+
     /// Reads the marker at the end of a message's body, without decoding the rows.
     pub fn of(body: &[u8]) -> Result<End, WireError> {
         match body.last_chunk().map(|word| u64::from_le_bytes(*word)) {
@@ -64,6 +71,7 @@ pub struct RowsEncoder {
     /// Offset of the unfinished message in the output buffer.
     start: usize,
     rows: usize,
+    takes_columns: bool,
 }
 
 impl RowsEncoder {
@@ -94,6 +102,7 @@ impl RowsEncoder {
             message_bytes_max: quire_base::limits::FRAME_BYTES_MAX,
             start: 0,
             rows: 0,
+            takes_columns: false,
         }
     }
 
@@ -104,6 +113,11 @@ impl RowsEncoder {
         self.batch_bytes = batch_bytes;
         self.message_bytes_max = message_bytes_max;
         self
+    }
+
+    /// Sends each message with many rows as a message Columns.
+    pub fn allow_columns(&mut self) {
+        self.takes_columns = true;
     }
 
     /// Returns the number of columns.
@@ -165,7 +179,14 @@ impl RowsEncoder {
         if end == End::Part && self.rows == 0 {
             return Err(WireError::Malformed("part without rows"));
         }
-        out.put_u64_le(if end == End::Done { DONE } else { PART });
+        out.put_u64_le(end.marker());
+        // A large value is not worth two more copies.
+        let is_small = out.len().saturating_sub(self.start) <= 2 * self.batch_bytes;
+        if self.takes_columns && self.rows >= COLUMNS_ROWS_MIN && is_small {
+            let body = out.get(self.start + Header::BYTES..).unwrap_or_default().to_vec();
+            out.truncate(self.start);
+            return columns::put(out, &body);
+        }
         frame::close(out, self.start, kind::ROWS, 0)
     }
 

@@ -120,6 +120,7 @@ impl DqliteConnection {
         let _decoded = self.hold_decoded(params.len() * size_of::<Value>())?;
         let takes_nul = self.version >= wire::EXTENSION_VERSION_NUL;
         let wants_types = self.wants_types;
+        let takes_columns = self.takes_columns;
         let is_hosted = self.is_hosted();
         let sql = if is_hosted { Box::pin(self.replace_deletion(sql, cancel)).await? } else { sql };
         let session = &mut self.opened()?.session;
@@ -127,6 +128,7 @@ impl DqliteConnection {
         let answer = loop {
             let mut sink = RowsSink::new(takes_nul, session.record.account());
             sink.names_types = wants_types;
+            sink.takes_columns = takes_columns;
             match session.query(sql, values(params)?, once, cancel, sink).await {
                 // A client of one member would not retry after "not leader", so the node does.
                 Err(Failed(Failure::NotLeader))
