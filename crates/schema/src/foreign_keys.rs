@@ -7,7 +7,9 @@
 //! *Invariant*: a statement that must run without foreign keys never fires an ON DELETE or ON
 //! UPDATE action. If the server cannot switch, a statement that could fire one is refused.
 
-use std::collections::BTreeMap;
+mod reach;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::DeserializeOwned;
 
@@ -16,6 +18,7 @@ use super::error::{DatabaseError, DatabaseErrorKind};
 use super::statement::{self, Use};
 use quire_client::sql::{self, Verb};
 use quire_client::{Value, params};
+use reach::{Changed, may_break};
 
 const OFF: &str = "PRAGMA quire_foreign_keys = OFF";
 const ON: &str = "PRAGMA quire_foreign_keys = ON";
@@ -50,6 +53,10 @@ pub(super) struct ForeignKeys {
     was_on: Option<bool>,
     /// Each child table as it was when foreign keys were first switched off.
     before: Option<BTreeMap<String, Checked>>,
+    /// What the update may change. `None` for code in Rust, which may change anything.
+    changed: Option<Changed>,
+    /// The child tables that the update cannot reach, and that `before` therefore lacks.
+    spared: BTreeSet<String>,
     /// True while the update wants foreign keys off.
     wants_off: bool,
     /// True while the update wants foreign keys off, but the server has left them on.
@@ -63,12 +70,29 @@ impl ForeignKeys {
         self.wants_off
     }
 
+    /// Limits the checks to the tables that `text` can reach. No other SQL may run.
+    pub(super) fn limit_to(&mut self, text: &str) {
+        self.changed = Some(Changed::by(text));
+    }
+
+    /// Extends the checks to all tables, because later files will run before the next check.
+    pub(super) async fn watch_all(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
+        let spared = std::mem::take(&mut self.spared);
+        if let Some(before) = &mut self.before {
+            before.append(&mut check_children(tx, |table| spared.contains(table)).await?);
+        }
+        Ok(())
+    }
+
     /// Notes the references that are broken now, for [`ForeignKeys::check`].
     pub(super) async fn watch(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         // This changes nothing. But a client never returns a connection to its pool after a
         // statement that sets `foreign_keys`.
         tx.execute("PRAGMA foreign_keys = ON", params![]).await?;
-        self.before = Some(check_all(tx).await?);
+        if let Some(changed) = self.changed.take() {
+            self.spared = changed.spared_children(tx).await?;
+        }
+        self.before = Some(check_children(tx, |table| !self.spared.contains(table)).await?);
         Ok(())
     }
 
@@ -94,13 +118,16 @@ impl ForeignKeys {
         tx: &mut dyn Tx,
         text: &str,
     ) -> Result<(), DatabaseError> {
-        let missing = missing_parents(tx).await?;
         self.touched = sql::pieces(text)
+            .filter(|piece| may_break(piece.text))
             .flat_map(|piece| statement::tables(piece.text))
             .filter(|(how, _)| matches!(how, Use::Drop | Use::Alter))
             .map(|(_, table)| table.to_ascii_lowercase())
-            .filter(|table| missing.iter().all(|(_, parent)| parent != table))
             .collect();
+        if !self.touched.is_empty() {
+            let missing = missing_parents(tx).await?;
+            self.touched.retain(|table| missing.iter().all(|(_, parent)| parent != table));
+        }
         Ok(())
     }
 
@@ -203,7 +230,7 @@ impl ForeignKeys {
     /// do not count. Returns SQLite's error if the update has left a table that cannot be checked.
     pub(super) async fn check(&self, tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
         let Some(before) = &self.before else { return Ok(None) };
-        let after = check_all(tx).await?;
+        let after = check_children(tx, |table| !self.spared.contains(table)).await?;
         let orphans = |checked: &Checked| match checked {
             Checked::Orphans(count, _) => *count,
             Checked::Mismatch(_) => 0,
@@ -264,7 +291,8 @@ pub(super) async fn children(
     parent: Option<&str>,
 ) -> Result<Vec<String>, DatabaseError> {
     let query = "SELECT DISTINCT t.name FROM sqlite_master t, pragma_foreign_key_list(t.name) k \
-                 WHERE t.type = 'table' AND coalesce(k.\"table\" = ? COLLATE NOCASE, 1)";
+                 WHERE t.type = 'table' AND t.sql LIKE '%REFERENCES%' \
+                 AND coalesce(k.\"table\" = ? COLLATE NOCASE, 1)";
     rows(tx, query, params![parent]).await
 }
 
@@ -287,7 +315,7 @@ pub(super) async fn changed_by_drop(
 async fn missing_parents(tx: &mut dyn Tx) -> Result<Vec<(String, String)>, DatabaseError> {
     let query = "SELECT t.name, lower(k.\"table\") \
                  FROM sqlite_master t, pragma_foreign_key_list(t.name) k WHERE t.type = 'table' \
-                 AND lower(k.\"table\") NOT IN \
+                 AND t.sql LIKE '%REFERENCES%' AND lower(k.\"table\") NOT IN \
                  (SELECT lower(name) FROM sqlite_master WHERE type = 'table')";
     rows(tx, query, params![]).await
 }
@@ -305,7 +333,7 @@ pub(super) async fn run_check(tx: &mut dyn Tx, pragma: &str) -> Result<(), Datab
 
 /// Returns a warning if any reference is broken.
 pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, DatabaseError> {
-    Ok(check_all(tx).await?.into_iter().find_map(|(table, checked)| match checked {
+    Ok(check_children(tx, |_| true).await?.into_iter().find_map(|(table, checked)| match checked {
         Checked::Orphans(count @ 1.., parent) => Some(format!(
             "{count} rows of {table} lack their row in {parent}. References were broken before \
              too, but they may have been others: see PRAGMA foreign_key_check"
@@ -314,11 +342,17 @@ pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, D
     }))
 }
 
-/// Checks table by table, because one mismatch ends a check of the whole database.
-async fn check_all(tx: &mut dyn Tx) -> Result<BTreeMap<String, Checked>, DatabaseError> {
+/// Checks each child table whose name in lower case `is_wanted`. It goes table by table, because one
+/// mismatch ends a check of the whole database.
+async fn check_children(
+    tx: &mut dyn Tx,
+    is_wanted: impl Fn(&str) -> bool,
+) -> Result<BTreeMap<String, Checked>, DatabaseError> {
     let query = "SELECT count(*), coalesce(min(parent), '') FROM pragma_foreign_key_check(?)";
     let mut all = BTreeMap::new();
-    for table in children(tx, None).await? {
+    let mut tables = children(tx, None).await?;
+    tables.retain(|table| is_wanted(&table.to_ascii_lowercase()));
+    for table in tables {
         let checked = match rows::<(u64, String)>(tx, query, params![&table]).await {
             Ok(mut found) => {
                 let (count, parent) = found.pop().unwrap_or_default();

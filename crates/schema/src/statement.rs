@@ -6,9 +6,9 @@ use quire_client::sql::lexer;
 
 /// Word, sign, string or quoted name.
 #[derive(Clone, Copy, Debug)]
-struct Token<'a> {
+pub(super) struct Token<'a> {
     /// Text without its quotes.
-    text: &'a str,
+    pub text: &'a str,
     is_quoted: bool,
 }
 
@@ -24,7 +24,7 @@ impl Token<'_> {
     }
 
     /// True for a keyword or sign in `any`, a list with spaces between its items.
-    fn is(&self, any: &str) -> bool {
+    pub(super) fn is(&self, any: &str) -> bool {
         !self.is_quoted && is_listed(self.text, any)
     }
 }
@@ -35,7 +35,7 @@ pub(super) fn is_listed(word: &str, list: &str) -> bool {
 }
 
 /// Returns the tokens of one statement, without comments and semicolons.
-fn tokens(statement: &str) -> Vec<Token<'_>> {
+pub(super) fn tokens(statement: &str) -> Vec<Token<'_>> {
     lexer::tokens(statement).filter(|text| *text != ";").map(Token::new).collect()
 }
 

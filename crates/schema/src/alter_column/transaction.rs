@@ -14,6 +14,7 @@ async fn alter(tx: &mut dyn Tx, change: Change<'_>) -> Result<u64, DatabaseError
     let statements = change.statements(described.first().map(String::as_str))?;
 
     let mut keys = ForeignKeys::default();
+    keys.limit_to(&statements.join(";"));
     keys.set(tx, false).await?;
     for sql in statements {
         keys.admit(tx, &sql).await?;

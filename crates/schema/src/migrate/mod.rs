@@ -214,10 +214,11 @@ impl Migration<'_> {
                 continue;
             }
             let ran = self.run_file(tx, file, &mut report).await;
-            let keys =
+            let mut keys =
                 ran.map_err(|error| self.advise(error, lacks_history, !unsound.is_empty()))?;
             may_hide_damage |= keys.may_hide_damage();
             if keys.damage(tx).await.within(&file.name)?.is_some() {
+                keys.watch_all(tx).await.within(&file.name)?;
                 unsound.push((file, keys));
             }
         }

@@ -131,6 +131,7 @@ impl<'a> Script<'a> {
         if sections.has_down {
             tracing::info!(file = self.file, "the down section of this file does not run");
         }
+        self.keys.limit_to(&sections.up);
         self.keys.watch_deferral(self.tx, &sections.up).await.within(self.file)?;
         self.run_text(&sections.up).await
     }
@@ -142,6 +143,7 @@ impl<'a> Script<'a> {
         has_foreign_keys: bool,
     ) -> Result<Ran, Error> {
         self.is_migration = true;
+        self.keys.limit_to(text);
 
         // SQLite checks deferred foreign keys only in the commit, which names no file, and which a
         // dry run lacks.
