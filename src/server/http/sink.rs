@@ -121,9 +121,9 @@ fn put_hrana_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
             out.extend_from_slice(br#"{"type":"float","value":"#);
             json::put_float(out, float);
         }
-        ValueRef::Text(text) if str::from_utf8(text).is_ok() => {
+        ValueRef::Text(text) if let Ok(text) = str::from_utf8(text) => {
             out.extend_from_slice(br#"{"type":"text","value":"#);
-            json::put_text(out, text);
+            json::put(out, text);
         }
         ValueRef::Text(blob) | ValueRef::Blob(blob) => {
             out.extend_from_slice(br#"{"type":"blob","base64":"#);

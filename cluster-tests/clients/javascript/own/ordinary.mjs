@@ -92,19 +92,16 @@ same(await column(fresh, "SELECT n FROM t"), [1, 2]);
 
 // A script whose answer is lost runs once, and the client says that it does not know.
 let dropsNext = false;
-const drops = () => dropsNext && !(dropsNext = false);
+const drops = (bytes) => dropsNext && bytes.includes('"results"') && !(dropsNext = false);
 const alone = `quire://${await relayTo(OTHER, drops)}/alone`;
 const lossy = createClient(alone);
 await lossy.execute("CREATE TABLE t(n)");
-async function losingAnswer(work) {
-  // The search for the leader must not take the loss.
-  await lossy.execute("SELECT 1");
-  await sleep(100);
+function losingAnswer(work) {
   dropsNext = true;
   return work().finally(() => assert.ok(!dropsNext));
 }
 const script = () => lossy.executeMultiple("INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)");
-await losingAnswer(script).catch((error) => same(error.code, "OUTCOME_UNKNOWN"));
+await assert.rejects(losingAnswer(script), { code: "OUTCOME_UNKNOWN" });
 const open = await lossy.transaction();
 await open.execute("INSERT INTO t VALUES (3)");
 await losingAnswer(() => open.commit());

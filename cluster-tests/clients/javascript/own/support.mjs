@@ -41,7 +41,7 @@ export function pass() {
   process.exit(0);
 }
 
-/** Returns the address of a relay. If `drops()` is true for an answer, it breaks that connection. */
+/** Returns the address of a relay. If `drops` is true for the bytes of an answer, it breaks that connection. */
 export async function relayTo(address, drops) {
   const [host, port] = address.split(":");
   const server = createServer({ noDelay: true }, (client) => {
@@ -49,7 +49,7 @@ export async function relayTo(address, drops) {
     const end = () => [client, member].forEach((socket) => socket.destroy());
     [client, member].forEach((socket) => socket.on("error", end).on("close", end));
     client.pipe(member);
-    member.on("data", (bytes) => (drops() ? end() : client.write(bytes)));
+    member.on("data", (bytes) => (drops(bytes) ? end() : client.write(bytes)));
   });
   await once(server.listen(0, host), "listening");
   return `${host}:${server.address().port}`;
