@@ -29,13 +29,13 @@ SECTOR_BYTES = 512
 
 
 @contextlib.contextmanager
-def load_program() -> Iterator[str]:
-    """Builds the Go program in load/."""
+def load_program(source: str = "load") -> Iterator[str]:
+    """Builds the Go program in a directory below this one."""
     with tempfile.TemporaryDirectory() as directory:
         program = f"{directory}/load"
         debian = {"GO111MODULE": "off", "GOPATH": "/usr/share/gocode"}
         command = ["go", "build", "-tags", "nosqlite3 libsqlite3", "-o", program]
-        subprocess.run(command, check=True, cwd=Path(__file__).with_name("load"), env=os.environ | debian)
+        subprocess.run(command, check=True, cwd=Path(__file__).parent / source, env=os.environ | debian)
         yield program
 
 
@@ -203,12 +203,18 @@ def etcd(directory: Path, running: contextlib.ExitStack) -> list[str]:
     return ["-store", "etcd", "-at", ",".join(clients)]
 
 
-def postgres(directory: Path, running: contextlib.ExitStack, delay: Delay | None = None) -> list[str]:
+def postgres_programs() -> Path:
     # Debian keeps the server's programs outside of PATH.
     initdb = shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default=None)
     if initdb is None:
         sys.exit("PostgreSQL's initdb is missing")
-    programs = Path(initdb).resolve().parent
+    return Path(initdb).resolve().parent
+
+
+def postgres(
+    directory: Path, running: contextlib.ExitStack, delay: Delay | None = None, more_settings: str = ""
+) -> list[str]:
+    programs = postgres_programs()
     # PostgreSQL refuses to run as root.
     user = "nobody" if os.geteuid() == 0 else None
     if user:
@@ -227,6 +233,7 @@ def postgres(directory: Path, running: contextlib.ExitStack, delay: Delay | None
         # With the default of 1 s, transfers between hot accounts would mostly wait for deadlocks to be noticed.
         settings.write("synchronous_standby_names = 'ANY 1 (*)'\ndeadlock_timeout = 10ms\n")
         settings.write("listen_addresses = '127.0.0.1'\nunix_socket_directories = ''\n")
+        settings.write(more_settings)
     for node, port in enumerate(ports):
         if node:
             run("pg_basebackup", f"--pgdata={node}", f"--dbname={primary}", "--write-recovery-conf", "--checkpoint=fast")
