@@ -39,6 +39,7 @@ class Store(abc.ABC):
     def __init__(self) -> None:
         # The databases that trials share.
         self.samples: set[str] = set()
+        self.unused_names = (f"scratch_{number}" for number in itertools.count())
 
     def pick(self, quire: T, postgres: T, file: T) -> T:
         return {QuireStore.title: quire, PostgresStore.title: postgres, FileStore.title: file}[self.title]
@@ -80,7 +81,6 @@ class QuireStore(Store):
         super().__init__()
         self.program = program
         self.cluster = stores.Quire(directory, running, program)
-        self.numbers = itertools.count()
 
     def url(self, name: str) -> str:
         return f"quire://{self.cluster.members}/{name}"
@@ -97,7 +97,7 @@ class QuireStore(Store):
 
     @contextlib.contextmanager
     def scratch(self) -> Iterator[str]:
-        name = f"scratch_{next(self.numbers)}"
+        name = next(self.unused_names)
         yield name
         self.request("DELETE", f"/db/{name}")
 
@@ -169,11 +169,9 @@ class FileStore(Store):
 
     @contextlib.contextmanager
     def scratch(self) -> Iterator[str]:
-        try:
-            yield "scratch"
-        finally:
-            for path in self.directory.glob("scratch*"):
-                path.unlink()
+        yield next(self.unused_names)
+        for path in self.directory.glob("scratch_*"):
+            path.unlink()
 
     def command(self, name: str, words: list[str]) -> list[str]:
         return ["sqlite3", "-bail", "-init", "/dev/null", str(self.directory / name), *words]

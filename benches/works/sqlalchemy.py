@@ -1,6 +1,7 @@
 """One program of SQLAlchemy, on each store's dialect."""
 
 import operator
+import urllib.parse
 
 from sqlalchemy import BigInteger, Engine, Integer, MetaData, create_engine, select
 from sqlalchemy.dialects import registry
@@ -30,8 +31,14 @@ class Item(Base):
 
 
 def connect(trial: Trial, database: Database) -> Engine:
-    scheme = trial.store.pick("sqlite+quire:", "postgresql+psycopg:", "sqlite:///")
-    engine = create_engine(scheme + database.url.partition(":")[2])
+    url = urllib.parse.urlsplit(database.url)
+    engine = create_engine(
+        trial.store.pick(
+            quire=f"sqlite+quire://[{url.netloc}]{url.path}",
+            postgres=f"postgresql+psycopg://{url.netloc}{url.path}?{url.query}",
+            file=f"sqlite:///{url.path}",
+        )
+    )
     trial.cleanup.callback(engine.dispose)
     engine.connect().close()
     return engine
