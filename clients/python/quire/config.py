@@ -56,6 +56,10 @@ class Config:
     def __init__(self) -> None:
         self._allows_quoted_strings = {Option.DQS_DML: True, Option.DQS_DDL: True}
 
+    @property
+    def refuses_quoted_strings(self) -> bool:
+        return not all(self._allows_quoted_strings.values())
+
     def get(self, connection: "Connection", number: int) -> bool:
         option = _find_option(number)
         if option in _PRAGMAS:
@@ -77,7 +81,7 @@ class Config:
             )
 
     def check(self, connection: "Connection", statement: Statement) -> None:
-        if '"' not in statement.text or all(self._allows_quoted_strings.values()):
+        if '"' not in statement.text or not self.refuses_quoted_strings:
             return
         option = Option.DQS_DDL if double_quotes.is_definition(statement) else Option.DQS_DML
         if not self._allows_quoted_strings[option]:

@@ -14,11 +14,11 @@ import ssl
 import sys
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from sqlite3 import NotSupportedError, ProgrammingError
 from typing import TypeVar
 
-from . import batches, copies, functions, retry, sql, trace, wire
+from . import batches, copies, functions, retry, rows, scripts, sql, trace, wire
 from .config import Config
 from .credentials import Credentials, Path, parse_url
 from .limits import Limits
@@ -387,7 +387,7 @@ class Connection(_LikeSqlite3):
         return copies.iterdump(self, filter)
 
     def _get_session(self) -> Session:
-        if self._thread not in (None, threading.get_ident()):
+        if self._thread is not None and self._thread != threading.get_ident():
             raise ProgrammingError(
                 "SQLite objects created in a thread can only be used in that same thread."
             )
@@ -409,6 +409,11 @@ class Connection(_LikeSqlite3):
         finally:
             self._shared_progress = outer
 
+    def _watches_each_statement(self) -> bool:
+        """True if a callback, `setlimit` or `setconfig` must meet each statement before it runs."""
+        has_callback = self._trace_callback is not None or self._make_progress is not None
+        return has_callback or self._db_limits.is_lowered or self._db_config.refuses_quoted_strings
+
     def _parse_checked(self, text: str) -> Statement:
         """Parses a statement of the program. Refuses what `setlimit` or `setconfig` has forbidden."""
         self._db_limits.check_length(text)
@@ -418,7 +423,7 @@ class Connection(_LikeSqlite3):
         return statement
 
     def _run(
-        self, statement: Statement, values: list, may_begin: bool = True
+        self, statement: Statement, values: Sequence, may_begin: bool = True
     ) -> tuple[wire.Answer, LastRowid]:
         request = wire.encode_statement(statement.text, values, statement.has_rows)
         traced = "" if self._trace_callback is None else trace.expand(statement, values)
@@ -476,6 +481,8 @@ class Cursor:
         self._last_rowid: LastRowid | None = None
         self._rows = collections.deque()
         self._converters = []
+        # Set if the result has a converter, or a text that is not UTF-8.
+        self._must_convert = False
         self._view: _CursorView | None = None
         self._is_closed = False
 
@@ -487,12 +494,14 @@ class Cursor:
 
     def execute(self, text: str, parameters=(), /) -> "Cursor":
         statement = self._start(text)
-        answer, last_rowid = self.connection._run(statement, sql.bind(statement, parameters))
+        values = sql.bind(statement, parameters, sql.find_plain_types())
+        answer, last_rowid = self.connection._run(statement, values)
         if statement.text:
             self._last_rowid = last_rowid
         if statement.is_dml:
             self.rowcount = answer.changes
         self._set_columns(answer.columns)
+        self._must_convert = answer.has_invalid_text or self._converters.count(None) < len(self._converters)
         self._rows = collections.deque(answer.rows)
         return self
 
@@ -508,14 +517,14 @@ class Cursor:
 
     def executescript(self, script: str, /) -> "Cursor":
         self._check_open()
+        # As in `sqlite3`, nothing runs if a part of the script cannot be encoded.
+        str.encode(script)
         self.connection._db_limits.check_length(script)
         with self.connection._lock, in_parts(self.connection._get_session()):
             is_legacy = self.connection.autocommit == LEGACY_TRANSACTION_CONTROL
             if is_legacy and self.connection.in_transaction:
                 self.connection.commit()
-            for text in sql.split(script):
-                statement = self.connection._parse_checked(text)
-                self.connection._run(statement, [None] * len(statement.parameters), may_begin=False)
+            scripts.execute(self.connection, script)
         return self
 
     def fetchone(self):
@@ -523,10 +532,28 @@ class Cursor:
 
     def fetchmany(self, size: int | None = None) -> list:
         size = self.arraysize if size is None else size
-        return list(itertools.islice(self, size if size >= 0 else None))
+        return self._fetch(size if size >= 0 else None)
 
     def fetchall(self) -> list:
-        return list(self)
+        return self._fetch(None)
+
+    def _fetch(self, limit: int | None) -> list:
+        """Hands the rows over at once, unless the program's own code must see each of them."""
+        if self._converts() or self.row_factory not in (None, sqlite3.Row):
+            return list(itertools.islice(self, limit))
+
+        self._check_open()
+        if limit is None:
+            fetched = list(self._rows)
+            self._rows.clear()
+        else:
+            fetched = [self._rows.popleft() for _ in range(min(operator.index(limit), len(self._rows)))]
+        if self.row_factory is None or not fetched:
+            return fetched
+        return list(map(sqlite3.Row, itertools.repeat(_make_standard_cursor(self.description)), fetched))
+
+    def _converts(self) -> bool:
+        return self._must_convert or self.connection.text_factory is not str
 
     def __iter__(self) -> "Cursor":
         return self
@@ -535,10 +562,14 @@ class Cursor:
         self._check_open()
         if not self._rows:
             raise StopIteration
-        row = tuple(map(self._convert, self._rows.popleft(), self._converters))
+        row = self._rows.popleft()
+        if self._converts():
+            row = tuple(map(self._convert, row, self._converters))
+        if self.row_factory is None:
+            return row
         if isinstance(self.row_factory, type) and issubclass(self.row_factory, sqlite3.Row):
             return self.row_factory(_make_standard_cursor(self.description), row)
-        return row if self.row_factory is None else self.row_factory(self._as_standard(), row)
+        return self.row_factory(self._as_standard(), row)
 
     def _as_standard(self) -> sqlite3.Cursor:
         """Returns this cursor in a form that a row factory can pass to `sqlite3.Row`."""
@@ -585,24 +616,24 @@ class Cursor:
             types = [declared.replace("(", " ").partition(" ")[0] for _, _, declared in parts]
             self._converters = [sqlite3.converters.get(name.upper()) for name in types]
             names = [name for name, _, _ in parts]
-        if self.connection._parses_names:
+        if self.connection._parses_names and "[" in "".join(names):
             # A column is named "name [type]".
             parts = [name.partition("[") for name in names]
             types = [rest.partition("]")[0].upper() for _, _, rest in parts]
             self._converters = list(map(sqlite3.converters.get, types, self._converters))
             names = [name.removesuffix(" ") if bracket else name for name, bracket, _ in parts]
-        self.description = tuple((name, *[None] * 6) for name in names) or None
+        self.description = tuple([(name, None, None, None, None, None, None) for name in names]) or None
 
     def _convert(self, value, converter):
         if converter is not None and value is not None:
-            data = bytes(value) if isinstance(value, bytes | bytearray) else str(value).encode()
+            data = value if isinstance(value, bytes) else rows.restore_bytes(str(value))
             return converter(data) if data else None
-        if type(value) is not bytearray:
+        if type(value) is not str:
             return value
         if self.connection.text_factory is not str:
-            return self.connection.text_factory(bytes(value))
+            return self.connection.text_factory(rows.restore_bytes(value))
         try:
-            return value.decode()
+            return rows.restore_bytes(value).decode()
         except UnicodeDecodeError as error:
             raise sqlite3.OperationalError(f"Could not decode to UTF-8: {error}") from None
 

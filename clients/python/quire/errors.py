@@ -134,6 +134,11 @@ _KNOWN_CODES = {
 }
 
 
+def is_over_time_limit(error: sqlite3.Error) -> bool:
+    """True if the node has stopped a request because of its setting `timeouts.statement`."""
+    return "(timeouts.statement)" in str(error)
+
+
 def make_error(code: int, message: str) -> sqlite3.Error:
     """Returns the exception that `sqlite3` raises for this extended code."""
     if code == TRANSACTION_ENDED:

@@ -57,7 +57,7 @@ def _accept(connection: "Connection", kind: str, name: str, count: int, callback
         raise NotSupportedError(f"SQL runs on the node, so {name}() cannot be removed")
     if name.lower() in _REPLACED_FOR_UNICODE:
         raise NotSupportedError(f"{_REASON}, and the node's {name}() knows the case of ASCII letters only")
-    if not any(letter.decode() in _TYPES[kind] for (letter,) in found):
+    if not any(letter in _TYPES[kind] for (letter,) in found):
         raise NotSupportedError(f"{_REASON}, and the node's {name}() is no {kind}")
 
     caller = sys._getframe(3).f_globals.get("__name__", "")

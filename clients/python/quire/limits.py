@@ -44,6 +44,10 @@ class Limits:
     def __init__(self) -> None:
         self._lowered: dict[int, int] = {}
 
+    @property
+    def is_lowered(self) -> bool:
+        return bool(self._lowered)
+
     def get(self, category: int) -> int:
         if operator.index(category) not in _OF_NODE:
             raise sqlite3.ProgrammingError("'category' is out of bounds")

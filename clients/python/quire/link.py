@@ -15,7 +15,7 @@ import ssl
 import time
 from collections.abc import Callable, Collection, Iterator
 
-from . import errors, names, wire
+from . import errors, names, rows, wire
 from .credentials import Credentials
 from .progress import Progress, make_interrupted
 from .search import Search
@@ -104,6 +104,21 @@ def dial(address: str, ssl_context: ssl.SSLContext | None, seconds: float) -> so
     return sock
 
 
+class _FailureTranslator:
+    """Context that turns a failure of the socket or of the protocol into `LinkLost`."""
+
+    def __init__(self, address: str):
+        self._address = address
+
+    def __enter__(self) -> None:
+        pass
+
+    def __exit__(self, error_type, error, traceback) -> None:
+        # Only a signal handler raises `sqlite3.Error` here. It must not pass as the node's answer.
+        if isinstance(error, (OSError, wire.Malformed, sqlite3.Error)):
+            raise LinkLost(f"{self._address}: {error}", maybe_executed=True) from error
+
+
 class Link:
     """Socket to one node."""
 
@@ -123,6 +138,7 @@ class Link:
         self._auth_frame = credentials.auth_frame
         self._is_plain = credentials.ssl_context is None
         self._received = bytearray()
+        self._translating_failures = _FailureTranslator(address)
         # Set while the link has an open database.
         self._cluster: Cluster | None = None
         self._is_open = False
@@ -151,7 +167,7 @@ class Link:
         """Opens the database, and tells `cluster` the addresses of all members."""
         self._cluster = cluster
         self._socket.settimeout(_SILENCE_SECONDS)
-        with self._translate_failures():
+        with self._translating_failures:
             auth_frame = b"" if self._would_expose_token() else self._auth_frame
             self._send(auth_frame + wire.ASK_MEMBERS)
             if auth_frame and self._read_frame()[0] != wire.EMPTY:
@@ -186,7 +202,7 @@ class Link:
             raise make_interrupted()
         # Interrupt stops only the request directly before it.
         counts_later = counts and progress is not None
-        with self._translate_failures():
+        with self._translating_failures:
             self._send(id_frame + request + (wire.ASK_COUNTERS if counts and not counts_later else b""))
             if id_frame and isinstance(refusal := self._read_answer(), sqlite3.Error):
                 raise wire.Malformed(f"the node refused a request id: {refusal}")
@@ -212,9 +228,9 @@ class Link:
         answer.rowid, answer.changes = counters.rowid, counters.changes
         return answer
 
-    def dump(self, database: str) -> Iterator[bytearray]:
+    def dump(self, database: str) -> Iterator[bytes]:
         """Yields the file of the database in parts. Afterwards the caller must close the link."""
-        with self._translate_failures():
+        with self._translating_failures:
             self._send(wire.encode_dump(database))
             header = self._read(wire.WORD)
             if wire.HEADER.unpack(header)[1] == wire.FILES:
@@ -231,14 +247,6 @@ class Link:
             if not isinstance(refusal, sqlite3.Error):
                 raise wire.Malformed("the node sent no files")
         raise refusal
-
-    @contextlib.contextmanager
-    def _translate_failures(self):
-        try:
-            yield
-        # Only a signal handler raises `sqlite3.Error` here. It must not pass as the node's answer.
-        except (OSError, wire.Malformed, sqlite3.Error) as error:
-            raise LinkLost(f"{self.address}: {error}", maybe_executed=True) from error
 
     def _read_or_interrupt(self, progress: Progress) -> wire.Answer | sqlite3.Error:
         """Reads the answer to a statement. If that ends before Interrupt arrives, it has succeeded."""
@@ -261,10 +269,10 @@ class Link:
 
     def _read_answer(self) -> wire.Answer | sqlite3.Error:
         kind, reader = self._read_frame()
-        rows = wire.RowsDecoder()
-        while kind == wire.ROWS:
-            if not rows.add_message(reader):
-                return rows.answer
+        answer = wire.Answer()
+        while kind in (wire.ROWS, wire.COLUMNS):
+            if not rows.add_message(answer, kind, reader):
+                return answer
             kind, reader = self._read_frame()
         if kind == wire.FAILURE:
             code, message = reader.read_u64(), reader.read_text()
@@ -275,8 +283,7 @@ class Link:
         if kind == wire.ALREADY_EXECUTED:
             # Skips the rowid and the row count.
             reader.read_bytes(2 * wire.WORD)
-            outcome = bytes(reader.read_bytes(reader.read_u64()))
-            return wire.Answer(already_committed=True, outcome=outcome)
+            return wire.Answer(already_committed=True, outcome=reader.read_blob())
         return wire.Answer()
 
     def _check_still_usable(self, code: int, message: str) -> None:
@@ -299,13 +306,13 @@ class Link:
             raise wire.Malformed("an answer has an impossible length")
         return kind, wire.Reader(self._read(words * wire.WORD))
 
-    def _read(self, length: int) -> bytearray:
+    def _read(self, length: int) -> bytes:
         while len(self._received) < length:
             part = self._wait_for(self._receive, _RECEIVE_BYTES)
             if not part:
                 raise ConnectionError("the node closed the connection")
             self._received += part
-        data = self._received[:length]
+        data = bytes(memoryview(self._received)[:length])
         del self._received[:length]
         return data
 

@@ -20,7 +20,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import BinaryIO
 
-from . import doubt, errors, retry, sql, wire
+from . import doubt, errors, retry, rows, sql, wire
 from .errors import NoLeader, OutcomeUnknown, SessionLost, TransactionRolledBack
 from .link import Cluster, Link, LinkLost, TlsFailed
 from .progress import Progress
@@ -160,7 +160,7 @@ class Session:
             return self._run_in_transaction(transaction, statement, request)
         return answer, LastRowid(self._rowid)
 
-    def query(self, text: str, *values: object) -> list[list]:
+    def query(self, text: str, *values: object) -> list[wire.Row]:
         """Runs a query that the client itself needs. It begins no transaction."""
         request = wire.encode_statement(text, list(values), has_rows=True)
         return self.run(sql.parse(text), request)[0].rows
@@ -473,6 +473,11 @@ class Session:
                     if statement.kind is not Kind.READ:
                         transaction.failure = _rolled_back("a write was interrupted")
                     raise
+                if statement.is_batch and errors.is_over_time_limit(error):
+                    # The node's time limit has ended the transaction. After a replay without the
+                    # batch, each of its statements gets that time for itself.
+                    self.close()
+                    raise errors.make_error(sqlite3.SQLITE_INTERRUPT, str(error)) from None
                 # A busy statement did nothing, and its error says nothing about the data.
                 # But after a conflict the transaction cannot write, and no replay may revive it.
                 is_conflict = error.sqlite_errorcode == sqlite3.SQLITE_BUSY_SNAPSHOT
@@ -636,7 +641,7 @@ def _report_doubt(request_id: RequestId, subject: str):
 def _describe(statement: Statement, answer: wire.Answer) -> tuple:
     if statement.is_probe:
         return ()
-    return answer.columns, answer.digest, answer.changes if statement.changes_rows else None
+    return answer.columns, rows.compute_hash(answer.rows), answer.changes if statement.changes_rows else None
 
 
 def _describe_error(error: sqlite3.Error) -> tuple:

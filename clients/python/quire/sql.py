@@ -7,23 +7,35 @@ import enum
 import functools
 import re
 import sqlite3
-from collections.abc import Iterator
+import types
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from .errors import make_error
 
-_NAME = r"[\w$\x80-\U0010ffff]"
-_TOKEN = re.compile(
-    rf"""(?P<blank> [ \t\n\f\r\ufeff]+ | --[^\n]* | /\*.*?(?:\*/|\Z) )
-    | (?:'[^']*')+ | (?:"[^"]*")+ | (?:`[^`]*`)+ | \[[^\]]*\]
+_NAME = r"[0-9A-Za-z_$\x80-\U0010ffff]"
+_BLANK = r"[ \t\n\f\r\ufeff]+ | --[^\n]* | /\*.*?(?:\*/|\Z)"
+_WORD = rf"""(?:'[^']*')+ | (?:"[^"]*")+ | (?:`[^`]*`)+ | \[[^\]]*\]
     | \?[0-9]* | [:@$\#] (?:::)* {_NAME} (?:{_NAME}|::)* (?:\([^\s)]*\))?
-    | {_NAME}+ | .""",
+    | {_NAME}+ | ."""
+# Several tokens, none of which can hide a semicolon. They do not end within a name or a `?1`.
+_SIMPLE_TOKENS = rf"""[^;'"`\[/:@$\#-]+ (?<!{_NAME}|\?)"""
+_TOKEN = re.compile(f"{_BLANK} | {_WORD}", re.VERBOSE | re.DOTALL)
+_TOKEN_UNLESS_BLANK = re.compile(f"{_BLANK} | ({_WORD})", re.VERBOSE | re.DOTALL)
+# A script's text up to its next semicolon. A long statement comes in parts, because `re` keeps
+# memory for each repetition.
+_SCRIPT_PART = re.compile(
+    f"(?:{_BLANK})* (?P<text> (?: {_SIMPLE_TOKENS} | {_BLANK} | (?!;)(?:{_WORD}) ){{0,1000}} ) (?P<semicolon> ;)?",
     re.VERBOSE | re.DOTALL,
 )
 PARAMETERS_MAX = 250_000
-# Longer texts are not cached, so that the cache stays small.
-_CACHED_CHARACTERS_MAX = 4096
+# Long texts have a cache of few entries, and still longer ones have none. So the caches stay small.
+_SHORT_CHARACTERS_MAX = 4096
+_LONG_CHARACTERS_MAX = 256 << 10
+
+_PLAIN_TYPES = frozenset({int, float, str, bytes, bool, types.NoneType})
+_PLAIN_ADAPTER_KEYS = frozenset((kind, sqlite3.PrepareProtocol) for kind in _PLAIN_TYPES)
 
 _ROW_VERBS = ("insert", "update", "delete", "replace")
 _SESSION_PRAGMAS = (
@@ -86,12 +98,12 @@ def split(script: str) -> Iterator[str]:
     if "\0" in script:
         raise sqlite3.ProgrammingError("the query contains a null character")
     start = None
-    for token in _TOKEN.finditer(script):
-        if token.group() != ";":
-            if start is None and not token.lastgroup:
-                start = token.start()
-        elif start is not None and sqlite3.complete_statement(script[start : token.end()]):
-            yield script[start : token.start()]
+    for part in _SCRIPT_PART.finditer(script):
+        if start is None and part["text"]:
+            start = part.start("text")
+        # A semicolon within a trigger does not end it.
+        if start is not None and part["semicolon"] and sqlite3.complete_statement(script[start : part.end()]):
+            yield script[start : part.end("text")]
             start = None
     if start is not None:
         yield script[start:]
@@ -99,17 +111,26 @@ def split(script: str) -> Iterator[str]:
 
 def tokenize(text: str) -> list[str]:
     """Returns all parts of the text, also its blanks and comments."""
-    return [token.group() for token in _TOKEN.finditer(text)]
+    return _TOKEN.findall(text)
 
 
 def parse(text: str) -> Statement:
     """Describes the only statement of `text`."""
-    return _parse_cached(text) if len(text) <= _CACHED_CHARACTERS_MAX else _parse(text)
+    if len(text) <= _SHORT_CHARACTERS_MAX:
+        return _parse_short(text)
+    return _parse_long(text) if len(text) <= _LONG_CHARACTERS_MAX else _parse(text)
 
 
-def bind(statement: Statement, parameters: Any) -> list[Any]:
+def find_plain_types() -> frozenset[type]:
+    """Returns types that need no adapter. The search for one costs more than a value's encoding."""
+    return _PLAIN_TYPES if _PLAIN_ADAPTER_KEYS.isdisjoint(sqlite3.adapters) else frozenset()
+
+
+def bind(statement: Statement, parameters: Any, plain_types: frozenset[type] = frozenset()) -> Sequence[Any]:
     """Returns the values in the order of the statement's parameters, after their adapters."""
-    if isinstance(parameters, dict):
+    if type(parameters) in (tuple, list) and len(parameters) == len(statement.parameters):
+        values = parameters
+    elif isinstance(parameters, dict):
         values = [_look_up(parameters, name, n) for n, name in enumerate(statement.parameters, 1)]
     elif hasattr(parameters, "__getitem__") and hasattr(parameters, "__len__"):
         if len(parameters) != len(statement.parameters):
@@ -120,7 +141,14 @@ def bind(statement: Statement, parameters: Any) -> list[Any]:
         values = [parameters[n] for n in range(len(parameters))]
     else:
         raise sqlite3.ProgrammingError("parameters are of unsupported type")
-    return [sqlite3.adapt(value, sqlite3.PrepareProtocol, value) for value in values]
+
+    if plain_types.issuperset(map(type, values)):
+        return values
+    return [value if type(value) in plain_types else _adapt(value) for value in values]
+
+
+def _adapt(value: Any) -> Any:
+    return sqlite3.adapt(value, sqlite3.PrepareProtocol, value)
 
 
 def _look_up(parameters: dict[str, Any], name: str | None, position: int) -> Any:
@@ -139,12 +167,11 @@ def _parse(text: str) -> Statement:
     text, *others = list(split(text)) or [""]
     if others:
         raise sqlite3.ProgrammingError("You can only execute one statement at a time.")
-    tokens = [token.group() for token in _TOKEN.finditer(text) if not token.lastgroup]
-    # SQLite ignores the case of ASCII letters only.
-    words = [token.encode().lower().decode() for token in tokens] or [""]
+    tokens = list(filter(None, _TOKEN_UNLESS_BLANK.findall(text)))
+    # SQLite ignores the case of ASCII letters only. No token has a NUL.
+    words = "\0".join(tokens).encode().lower().decode().split("\0")
     verb = _find_verb(words)
     kind, name = _classify(verb, words)
-    triples = set(zip(map(_unquote, words), words[1:], words[2:]))
     return Statement(
         text=text,
         verb=verb,
@@ -157,12 +184,20 @@ def _parse(text: str) -> Statement:
         is_dml=words[0] in _ROW_VERBS,
         inserts=verb in ("insert", "replace"),
         creates_temporary=_creates_temporary(words),
-        reads_rowid=verb != "create" and ("last_insert_rowid", "(", ")") in triples,
-        reads_changes=verb != "create" and ("changes", "(", ")") in triples,
+        reads_rowid=verb != "create" and _calls(words, "last_insert_rowid"),
+        reads_changes=verb != "create" and _calls(words, "changes"),
     )
 
 
-_parse_cached = functools.lru_cache(maxsize=512)(_parse)
+_parse_short = functools.lru_cache(maxsize=512)(_parse)
+_parse_long = functools.lru_cache(maxsize=16)(_parse)
+
+
+def _calls(words: list[str], function: str) -> bool:
+    """True if the statement calls the function without arguments."""
+    if function not in "".join(words):
+        return False
+    return (function, "(", ")") in zip(map(_unquote, words), words[1:], words[2:])
 
 
 def _find_verb(words: list[str]) -> str:

@@ -5,6 +5,7 @@ import contextlib
 import decimal
 import os
 import random
+import re
 import sqlite3
 import subprocess
 import sys
@@ -200,6 +201,102 @@ class LikeSqlite3(NodeTest):
         quire.register_converter("price", lambda data: Price(data.decode()))
         text = 'SELECT ? AS "a [price]", 2 AS "b [PRICE]", NULL AS "c [price]", 4 AS "d [other]"'
         self.compare([execute(text, [Price("1.50")])], detect_types=quire.PARSE_COLNAMES)
+
+
+class Rows(NodeTest):
+    """Large results come as columns, and small ones as rows. Up to Quire 0.17, all come as rows."""
+
+    VALUES = [
+        ["NULL"],
+        ["0", "-1", "9223372036854775807", "-9223372036854775808"],
+        ["1.0", "-0.5", "9e999", "5e-324"],
+        ["''", "'1'", "'7 bytes'", "'8 bytes.'", "'ü😀'", "printf('%.3000c', 'x')"],
+        ["x''", "x'00'", "x'ff'", "zeroblob(8)", "zeroblob(3000)"],
+        ["char(0)", "'ü' || char(0) || 'b'"],
+    ]
+    NOT_UTF8 = ["CAST(x'ff' AS TEXT)", "CAST(x'61c3' AS TEXT)", "CAST(x'eda080' AS TEXT)", "CAST(x'ff00' AS TEXT)"]
+
+    def setUp(self):
+        super().setUp()
+        self.enterContext(mock.patch.dict(sqlite3.converters, TAGGED=lambda data: ("tagged", data)))
+        keywords = {"isolation_level": None, "detect_types": sqlite3.PARSE_COLNAMES}
+        self.standard = self.enterContext(contextlib.closing(sqlite3.connect(":memory:", **keywords)))
+        self.ours = self.connect(**keywords)
+
+    def fill(self, rng, kinds):
+        """Makes a table whose columns have values of one, two or all kinds."""
+        width = rng.choice([1, 2, 5, 16, 17, 33])
+        columns = [sum(rng.sample(kinds, rng.choice([1, 2, len(kinds)])), []) for _ in range(width)]
+        rows = [", ".join(map(rng.choice, columns)) for _ in range(rng.choice([1, 15, 16, 17, 300]))]
+        names = ", ".join(f"c{n}" for n in range(width))
+        for connection in (self.standard, self.ours):
+            connection.executescript(f"DROP TABLE IF EXISTS t; CREATE TABLE t({names})")
+            connection.execute(f"INSERT INTO t VALUES ({'), ('.join(rows)})")
+
+    def test_random_tables(self):
+        def fetch(connection, text):
+            cursor = connection.execute(text)
+            parts = [[cursor.fetchone()], cursor.fetchmany(7), [next(cursor, None)], cursor.fetchall(), list(cursor)]
+            return repr([[row and (type(row), *row) for row in part] for part in parts])
+
+        row_factories = [None, None, sqlite3.Row, lambda cursor, row: [cursor.description[0][0], *row]]
+        for seed in range(60):
+            rng = random.Random(seed)
+            text_factory = rng.choice([str, str, bytes, lambda data: data.decode("latin-1")])
+            self.fill(rng, self.VALUES if text_factory is str else [*self.VALUES, self.NOT_UTF8])
+            row_factory = rng.choice(row_factories)
+            for connection in (self.standard, self.ours):
+                connection.text_factory, connection.row_factory = text_factory, row_factory
+            for text in ("SELECT * FROM t", """SELECT *, iif(typeof(c0) = 'real', 1, c0) AS "a [tagged]" FROM t"""):
+                self.assertEqual(fetch(self.ours, text), fetch(self.standard, text), f"seed {seed}")
+
+    def test_a_text_that_is_not_utf8_fails_only_at_its_row(self):
+        for count in (3, 100):
+            text = f"""WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT {count})
+                SELECT iif(x = 3, CAST(x'c3' AS TEXT), 'ü') FROM c"""
+            for connection in (self.standard, self.ours):
+                cursor = connection.execute(text)
+                self.assertEqual(cursor.fetchmany(2), [("ü",), ("ü",)])
+                self.assertRaisesRegex(sqlite3.OperationalError, "Could not decode to UTF-8", cursor.fetchall)
+
+    def test_the_hash_is_the_same_for_both_kinds_of_message(self):
+        with mock.patch("quire.wire._HELLO_COLUMNS", 0):
+            without_columns = self.connect()
+        hashes = set()
+        for seed in range(10):
+            self.fill(random.Random(seed), [*self.VALUES, self.NOT_UTF8])
+            answers = [connection._session.query("SELECT * FROM t") for connection in (self.ours, without_columns)]
+            hashes.add(quire.rows.compute_hash(answers[0]))
+            self.assertIn(quire.rows.compute_hash(answers[1]), hashes)
+        self.assertEqual(len(hashes), 10)
+
+    def test_the_hash_tells_types_apart(self):
+        values = ["1", "1.0", "'1'", "x'31'", "x'ff'", "CAST(x'ff' AS TEXT)", "NULL", "''", "x''"]
+        hashes = {quire.rows.compute_hash(self.ours._session.query(f"SELECT {value}")) for value in values}
+        self.assertEqual(len(hashes), len(values))
+
+
+class Splitting(unittest.TestCase):
+    def test_random_scripts_end_where_sqlite_says(self):
+        parts = [";", ";", ";", " ", "\n", "a", "a$b", "é", "1", "?", "(", ")", "-", "/", "*", "--", "/*", "*/"]
+        parts += ["'", '"', "`", "[", "]", "';'", " CREATE TRIGGER ", " END", "'a'," * 600]
+
+        def has_statement(text):
+            return not re.fullmatch(r"(?>\s|;|--.*|/\*(?s:.*?)(\*/|\Z))*", text)
+
+        for seed in range(3000):
+            script = "".join(random.Random(seed).choices(parts, k=20))
+            expected, start = [], 0
+            for end in (match.start() for match in re.finditer(";", script)):
+                if sqlite3.complete_statement(script[start : end + 1]):
+                    expected.append(script[start:end])
+                    start = end + 1
+            expected = list(filter(has_statement, [*expected, script[start:]]))
+            found = list(quire.sql.split(script))
+            self.assertEqual(len(found), len(expected), f"seed {seed}")
+            for text, with_blanks in zip(found, expected):
+                self.assertTrue(with_blanks.endswith(text), f"seed {seed}")
+                self.assertFalse(has_statement(with_blanks.removesuffix(text)), f"seed {seed}")
 
 
 class Connections(NodeTest):
