@@ -12,6 +12,8 @@ import quire
 
 from .async_connection import AwaitingConnection
 from .async_driver import DriverConnection, is_in_greenlet
+from .bulk_inserts import BulkInserts
+from .bulk_reflection import BulkReflection
 from .credentials import FILE_OPTIONS, refuse_token
 from .link import DEFAULT_PORT, parse_address
 
@@ -29,7 +31,7 @@ _URL_OPTIONS = {
 }
 
 
-class QuireDialect(SQLiteDialect_pysqlite):
+class QuireDialect(BulkInserts, BulkReflection, SQLiteDialect_pysqlite):
     driver = "quire"
     supports_statement_cache = True
 

@@ -30,6 +30,7 @@ const QUICK: &[&str] = &[
     "events",
     "django",
     "dialect.Dialect",
+    "dialect_in_bulk",
 ];
 
 /// Without `modules`, all tests run.
@@ -85,9 +86,8 @@ fn a_forgotten_ca_exposes_no_secret() -> Result<()> {
 #[test]
 #[ignore = "long, needs python and the last release"]
 fn pythons_batches_on_the_last_release() -> Result<()> {
-    let arguments =
-        ["-B", "-m", "unittest", "tests.test_batches", "tests.test_functions.Functions"];
-    run_against(&last_release()?, Command::new(python()?).args(arguments), &client("python"))
+    let modules = ["batches", "dialect_in_bulk", "functions.Functions", "like_sqlite3.Rows"];
+    run_against(&last_release()?, &mut python_tests(&modules)?, &client("python"))
 }
 
 /// A team upgrades its programs before its cluster. The driver reads the words of a node's refusal.
@@ -107,7 +107,7 @@ fn the_clients_of_the_last_release() -> Result<()> {
     let mut go = Command::new("go");
     go.args(["test", "-count=1", "-short"]).env("CGO_ENABLED", "0");
     run_against(program()?, &mut go, &clients.join("go"))?;
-    let has_module = |name: &&str| !["clusters", "methods"].contains(name);
+    let has_module = |name: &&str| !["clusters", "methods", "dialect_in_bulk"].contains(name);
     let modules: Vec<&str> = QUICK.iter().copied().filter(has_module).collect();
     run_against(program()?, &mut python_tests(&modules)?, &clients.join("python"))
 }
