@@ -62,6 +62,9 @@ class _Input(io.RawIOBase):
     def makefile(self, _mode: str) -> io.BufferedReader:
         return io.BufferedReader(self, _RECEIVE_BYTES)
 
+    def close(self) -> None:
+        """Stays open: the garbage collector may come here before the answer that flushes this file."""
+
     def readable(self) -> bool:
         return True
 

@@ -157,7 +157,7 @@ class Scripts(BatchTest):
                 outcome = type(error), str(error), getattr(error, "sqlite_errorcode", None)
             queries = [
                 "SELECT last_insert_rowid(), changes()",
-                # A failed batch may count rows twice.
+                # On 0.17, a failed batch may count rows twice.
                 "SELECT NULL" if isinstance(outcome, tuple) else "SELECT total_changes()",
                 "SELECT rowid, * FROM t ORDER BY 1",
                 "SELECT sql FROM sqlite_schema WHERE tbl_name NOT GLOB '_quire_*' ORDER BY name",

@@ -2,6 +2,8 @@
 knowing. It must store the values of the statement before it, and not those of its own first run.
 """
 
+import sqlite3
+
 from .support import NodeTest
 
 SCHEMA = """
@@ -33,3 +35,11 @@ class Counters(NodeTest):
         self.shop.execute("INSERT INTO log VALUES(changes(), NULL)")
         self.shop.execute("COMMIT")
         self.assertEqual(self.query("SELECT value FROM log ORDER BY rowid"), [(None,), (2,)])
+
+    def test_the_rows_of_a_failed_batch_count_once(self):
+        for first_id, begin in [(100, ""), (200, "BEGIN;")]:
+            before = self.shop.total_changes
+            rows = "".join(f"INSERT INTO stock VALUES({first_id + n % 10}, 0);" for n in range(12))
+            with self.assertRaises(sqlite3.IntegrityError):
+                self.shop.executescript(begin + rows)
+            self.assertEqual(self.shop.total_changes - before, 10, begin)

@@ -25,7 +25,18 @@ impl Session {
         let checked = self.check_batch(&statements);
         let request = self.request;
         let work = checked.map(|()| Work::batch(statements, request, cancel, sink));
-        self.answer(work, || ending).await
+        let counters = self.counters;
+        let answer = self.answer(work, || ending).await;
+
+        // A client runs the statements of a failed batch again, and they must not count twice. But
+        // the replay of a transcript would not set the counters back.
+        if answer.is_err() && self.transcribing().is_none() {
+            self.counters = counters;
+            if let Some(connection) = self.own_connection() {
+                connection.seed(&counters);
+            }
+        }
+        answer
     }
 
     /// Checks that each text is one statement, and that none begins or ends a transaction or a
