@@ -10,7 +10,7 @@ import { createClient } from "../clients/javascript/src/index.mjs";
 
 /** @typedef {ReturnType<typeof createClient>} Client */
 
-const ROUNDS = 7;
+const ROUNDS = 15;
 const ROUND_MS = 300;
 const INSERT = "INSERT INTO t(text) VALUES (?)";
 

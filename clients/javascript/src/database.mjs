@@ -21,13 +21,22 @@ const POSITION_MS_MAX = 30_000;
 
 /** @typedef {{ baton?: string, requests: { type: string, stmt?: { sql?: string } }[] }} Pipeline */
 
+/** libSQL reads an answer only by `json`. A body would pass through a stream, which is slow. */
+class JsonResponse extends Response {
+  /** @param {Buffer} body */
+  constructor(body) {
+    super();
+    Object.defineProperty(this, "json", { value: async () => JSON.parse(body.toString()) });
+  }
+}
+
 /** @param {Settings} settings */
 export function openClient(settings) {
   const transport = new Transport(settings.tls);
   const database = new Database(settings, new Calls(new Members(settings, transport), transport, settings.timeoutMs));
   const { intMode, concurrency } = settings.config;
   /** @param {Request} request */
-  const fetch = async (request) => new Response((await database.send(await request.text())).body);
+  const fetch = async (request) => new JsonResponse((await database.send(await request.text())).body);
 
   // Only `fetch` sees this URL.
   const client = createClient({ url: "http://quire.invalid", intMode, concurrency, fetch });
