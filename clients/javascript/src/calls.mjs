@@ -85,7 +85,7 @@ export class Calls {
       });
       const effect = effectOf(result);
       if (result instanceof Answer && effect === "answered") {
-        const isSettled = result.isSuccess || (call.hasBaton && NOT_STORED.includes(result.code ?? ""));
+        const isSettled = result.isSuccess || (call.hasBaton ? NOT_STORED.includes(result.code ?? "") : result.isSealed);
         if (isInDoubt && !isSettled) throw unknown(result.refusesKey ? OF_OLDER_RELEASE : result);
         return result;
       }

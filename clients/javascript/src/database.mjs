@@ -19,6 +19,9 @@ import { Transport } from "./transport.mjs";
 /** A database remembers each key for at least two minutes, and so each position. */
 const POSITION_MS_MAX = 30_000;
 
+/** Most keys of one request. It needs another one only after two lost answers. */
+const KEYS_MAX = 5;
+
 /** @typedef {{ baton?: string, requests: { type: string, stmt?: { sql?: string } }[] }} Pipeline */
 
 /** libSQL reads an answer only by `json`. A body would pass through a stream, which is slow. */
@@ -118,6 +121,8 @@ class Database {
       this.#position = undefined;
       answer = await this.#writeWithKey(body, hasBaton);
     }
+    // The answer with the request's own error was lost. A new key gets that error, or a success.
+    for (let keys = 1; answer.isSealed && keys < KEYS_MAX; keys++) answer = await this.#writeWithKey(body, hasBaton);
     if (!answer.refusesKey) return answer;
     return this.#calls.send({ method: "POST", path: `${this.#path}/v2/pipeline`, body });
   }

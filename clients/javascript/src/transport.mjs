@@ -49,6 +49,14 @@ export class Answer {
     return this.code === "BAD_REQUEST" && this.message.startsWith("invalid database name");
   }
 
+  /**
+   * A node seals the key of a repeat that has failed: nothing is stored with it, or ever will be.
+   * It then refuses that key as one of another request, which a random key cannot be.
+   */
+  get isSealed() {
+    return this.status === 422 && this.code === "KEY_INVALID";
+  }
+
   toError() {
     return new LibsqlError(this.message, this.code ?? "SERVER_ERROR");
   }

@@ -91,14 +91,14 @@ await fresh.migrate(["INSERT INTO t VALUES (2)"]);
 same(await column(fresh, "SELECT n FROM t"), [1, 2]);
 
 // A script whose answer is lost runs once, and the client says that it does not know.
-let dropsNext = false;
-const drops = (bytes) => dropsNext && bytes.includes('"results"') && !(dropsNext = false);
+let toDrop = 0;
+const drops = (bytes) => toDrop > 0 && bytes.includes('"results"') && toDrop--;
 const alone = `quire://${await relayTo(OTHER, drops)}/alone`;
 const lossy = createClient(alone);
 await lossy.execute("CREATE TABLE t(n)");
-function losingAnswer(work) {
-  dropsNext = true;
-  return work().finally(() => assert.ok(!dropsNext));
+function losingAnswer(work, times = 1) {
+  toDrop = times;
+  return work().finally(() => same(toDrop, 0));
 }
 const script = () => lossy.executeMultiple("INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)");
 await assert.rejects(losingAnswer(script), { code: "OUTCOME_UNKNOWN" });
@@ -106,6 +106,17 @@ const open = await lossy.transaction();
 await open.execute("INSERT INTO t VALUES (3)");
 await losingAnswer(() => open.commit());
 same(await column(lossy, "SELECT n FROM t"), [1, 2, 3]);
+
+// A write that loses several answers is stored once, or refused with its own error.
+await lossy.execute("CREATE TABLE u(n UNIQUE)");
+const intoU = (n) => `INSERT INTO u VALUES (${n})`;
+for (const times of [1, 2, 3, 4]) {
+  await losingAnswer(() => lossy.execute(intoU(times)), times);
+  await losingAnswer(() => lossy.batch([intoU(-times)]), times);
+  await assert.rejects(losingAnswer(() => lossy.execute(intoU(1)), times), /UNIQUE/);
+  await assert.rejects(losingAnswer(() => lossy.batch([intoU(0), intoU(1)]), times), /UNIQUE/);
+}
+same(await column(lossy, "SELECT n FROM u ORDER BY n"), [-4, -3, -2, -1, 1, 2, 3, 4]);
 
 // The members that a store has count only for the URL's own cluster.
 const plain = (addresses, stored) => createClient({
