@@ -80,10 +80,15 @@ impl Changed {
         let keys = rows::<(String, String, String, String)>(tx, query, params![]).await?;
         let query = "SELECT name, tbl_name, CASE type WHEN 'trigger' THEN sql END \
                      FROM (SELECT * FROM sqlite_master UNION ALL SELECT * FROM sqlite_temp_master) \
-                     WHERE type IN ('index', 'trigger')";
+                     WHERE type IN ('index', 'trigger') \
+                     UNION ALL SELECT v.name, t.name, NULL \
+                     FROM sqlite_master v CROSS JOIN sqlite_master t \
+                     WHERE v.sql LIKE 'CREATE VIRTUAL%' \
+                     AND instr(lower(t.name), lower(v.name) || '_') = 1";
         let mut objects = rows::<(String, String, Option<String>)>(tx, query, params![]).await?;
 
-        // A change spreads from an index to its table, and through triggers and actions.
+        // A change spreads from an index to its table, from a virtual table to those that hold its
+        // data, and through triggers and actions.
         let mut known = 0;
         while known < self.0.len() {
             known = self.0.len();
@@ -127,6 +132,8 @@ mod tests {
         CREATE TABLE log(n);
         CREATE VIEW recent AS SELECT * FROM log;
         CREATE TRIGGER tidy INSTEAD OF DELETE ON recent BEGIN DELETE FROM sale; END;
+        CREATE VIRTUAL TABLE page USING fts5(body);
+        CREATE TABLE link(page REFERENCES page_content);
         CREATE TABLE note(n);
         CREATE TEMP TRIGGER noted AFTER INSERT ON note BEGIN DELETE FROM recent; END;";
 
@@ -150,10 +157,11 @@ mod tests {
             ("DELETE FROM recent", "a\"b sale"),
             ("INSERT INTO note VALUES(1)", "a\"b sale"),
             ("CREATE TRIGGER t AFTER INSERT ON log BEGIN DELETE FROM item; END", "item sale"),
-            ("PRAGMA writable_schema = ON", "a\"b item sale"),
+            ("PRAGMA writable_schema = ON", "a\"b item link sale"),
+            ("DELETE FROM page", "link"),
         ] {
             let spared = Changed::by(text).spared_children(&mut *tx).await.unwrap();
-            let all = ["a\"b", "item", "sale"].into_iter();
+            let all = ["a\"b", "item", "link", "sale"].into_iter();
             let found: Vec<&str> = all.filter(|child| !spared.contains(*child)).collect();
             assert_eq!(found.join(" "), checked, "{text}");
         }
