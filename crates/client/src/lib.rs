@@ -70,6 +70,7 @@ mod executor;
 mod last_writes;
 mod metrics;
 mod options;
+mod pipeline;
 #[cfg(feature = "replica")]
 mod replica;
 mod retry;
@@ -101,6 +102,8 @@ pub use error::{Attempt, DriverError, Outcome};
 pub use executor::Executor;
 pub use metrics::Metrics;
 pub use options::{Options, ReadFrom};
+#[doc(hidden)]
+pub use pipeline::Pipeline;
 pub use quire_base::sql;
 #[cfg(feature = "replica")]
 pub use replica::{Replica, Synced};

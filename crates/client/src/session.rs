@@ -155,7 +155,6 @@ impl Session {
     }
 
     /// Returns the session's handle, unless the session has a connection to keep to.
-    #[cfg(feature = "diesel")]
     pub(super) fn unpinned(&self) -> Option<&Database> {
         (!self.in_transaction() && !self.has_state).then_some(&self.database)
     }

@@ -9,7 +9,7 @@ use crate::output::escape;
 use crate::output::table::Output;
 use crate::process::progress_bar;
 use quire_client::sql::{self, Piece};
-use quire_client::{Client, DriverError, Session, params};
+use quire_client::{Client, DriverError, Pipeline, RowStream, Session, params};
 
 use super::args::SqlArgs;
 use super::command::Command;
@@ -50,6 +50,10 @@ impl From<io::Error> for ScriptEnd {
 }
 
 impl ScriptEnd {
+    fn of(statement: Piece<'_>, error: &DriverError) -> ScriptEnd {
+        ScriptEnd::Failed { line: statement.line, message: format!("{error}{}", advice(error)) }
+    }
+
     /// Converts the error of the dot command in `line`.
     fn at(line: usize, error: &anyhow::Error) -> ScriptEnd {
         match error.downcast_ref().map(io::Error::kind) {
@@ -103,6 +107,27 @@ pub(super) async fn create_if_missing(
     Ok(())
 }
 
+/// Shows the rows of a statement as they arrive.
+async fn show(
+    output: &mut Output<'_>,
+    statement: Piece<'_>,
+    rows: Result<RowStream<'_>, DriverError>,
+) -> Result<(), ScriptEnd> {
+    let mut rows = rows.map_err(|error| ScriptEnd::of(statement, &error))?;
+    let mut result = output.begin(rows.columns());
+    loop {
+        match rows.next_batch().await {
+            Ok(Some(batch)) => batch.iter().try_for_each(|row| result.row(row))?,
+            Ok(None) => return Ok(result.finish()?),
+            Err(error) => {
+                // The rows before the error are shown first.
+                result.finish()?;
+                return Err(ScriptEnd::of(statement, &error));
+            }
+        }
+    }
+}
+
 pub(super) struct Shell {
     /// The command line. `.open` changes its database.
     pub args: SqlArgs,
@@ -121,6 +146,11 @@ pub(super) struct Shell {
     pub files: Vec<String>,
     /// True while the open transaction may have changes.
     has_uncommitted: bool,
+    /// True if the session ends with its script. A script that stops early closes the connection
+    /// of its `pipeline`, and with it `last_insert_rowid()` would be lost.
+    ends_with_script: bool,
+    /// Has the answers to the next statements, if those were sent ahead.
+    pipeline: Option<Pipeline>,
 }
 
 impl Shell {
@@ -139,6 +169,8 @@ impl Shell {
             exit_code: 0,
             files: Vec::new(),
             has_uncommitted: false,
+            ends_with_script: false,
+            pipeline: None,
         })
     }
 
@@ -164,6 +196,7 @@ impl Shell {
             let created = create_if_missing(&self.admin, &mut self.session, &self.args.database);
             created.await.map_err(|error| ScriptEnd::at(1, &error))?;
         }
+        self.ends_with_script = true;
         match self.script(text).await {
             Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) if self.has_uncommitted => {
                 let why = "the script ends without COMMIT, so its transaction was rolled back";
@@ -178,6 +211,7 @@ impl Shell {
         script::check(text).map_err(ScriptEnd::Refused)?;
         let mut steps = Script::new(text);
         let ended = self.steps(&mut steps, text.len()).await;
+        self.pipeline = None;
         // `quire sql .. | head` is no error, unless that skips changes.
         if matches!(ended, Err(ScriptEnd::Closed))
             && let Some(skipped) = steps.find(Step::has_effect)
@@ -257,7 +291,7 @@ impl Shell {
     async fn step(&mut self, step: &Step<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {
         let failed = |error| ScriptEnd::at(step.line(), &error);
         let command = match step {
-            Step::Statement(piece) => return self.statement(*piece).await,
+            Step::Statement(piece) => return self.statement_before(*piece, rest).await,
             Step::Batch(batch) => return self.batch(batch).await,
             Step::Dot { text, .. } => Command::parse(text).map_err(failed)?,
         };
@@ -290,27 +324,32 @@ impl Shell {
         Err(ScriptEnd::Failed { line, message: format!("{message} (in {file})") })
     }
 
-    /// Runs one statement and shows its rows as they arrive.
-    async fn statement(&mut self, piece: Piece<'_>) -> Result<(), ScriptEnd> {
-        let failed = |error: DriverError| ScriptEnd::Failed {
-            line: piece.line,
-            message: format!("{error}{}", advice(&error)),
-        };
-        let rows = self.session.query_stream(piece.text, self.parameters.bind(piece.text)).await;
-        let mut rows = rows.map_err(failed)?;
-        let mut result = self.output.begin(rows.columns());
-        loop {
-            match rows.next_batch().await {
-                Ok(Some(batch)) => batch.iter().try_for_each(|row| result.row(row))?,
-                Ok(None) => break,
-                Err(error) => {
-                    // The rows before the error are shown first.
-                    result.finish()?;
-                    return Err(failed(error));
-                }
-            }
+    /// Runs one statement. A read goes to the node together with the reads that follow it.
+    async fn statement_before(
+        &mut self,
+        piece: Piece<'_>,
+        rest: &Script<'_>,
+    ) -> Result<(), ScriptEnd> {
+        // The timer would miss the work that is done ahead, and `.output |head` ends a read early.
+        let may_send_ahead = self.ends_with_script && !self.timer && self.redirect.is_none();
+        if may_send_ahead && self.pipeline.is_none() {
+            let statements = std::iter::once(piece.text).chain(rest.upcoming());
+            let sent = Pipeline::send(&self.session, statements).await;
+            self.pipeline = sent.map_err(|error| ScriptEnd::of(piece, &error))?;
         }
-        Ok(result.finish()?)
+        if let Some(mut pipeline) = self.pipeline.take()
+            && let Some(rows) = pipeline.answer().await
+        {
+            let shown = show(&mut self.output, piece, rows).await;
+            self.pipeline = (!pipeline.is_done()).then_some(pipeline);
+            return shown;
+        }
+        self.statement(piece).await
+    }
+
+    async fn statement(&mut self, piece: Piece<'_>) -> Result<(), ScriptEnd> {
+        let rows = self.session.query_stream(piece.text, self.parameters.bind(piece.text)).await;
+        show(&mut self.output, piece, rows).await
     }
 
     /// Sends the statements in one request, inside a transaction or savepoint. If SQLite refuses a

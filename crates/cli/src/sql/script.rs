@@ -135,6 +135,12 @@ impl<'a> Script<'a> {
             .any(|piece| Verb::of(piece.text) == Verb::Create && !sql::leaves_state(piece.text))
     }
 
+    /// Returns the texts of the remaining statements and dot lines.
+    pub(crate) fn upcoming(&self) -> impl Iterator<Item = &'a str> + use<'a> {
+        let mut rest = self.clone();
+        std::iter::from_fn(move || Some(rest.piece()?.text))
+    }
+
     /// Returns the next statement or dot line.
     fn piece(&mut self) -> Option<Piece<'a>> {
         if let Some(held) = self.held.take() {

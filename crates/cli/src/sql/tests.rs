@@ -1,14 +1,16 @@
 //! Tests of the shell. The shell uses the real client and protocol, and talks to a small test
 //! server that runs plain SQLite.
 
+use std::collections::VecDeque;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use parking_lot::Mutex;
 use rusqlite::fallible_iterator::FallibleIterator;
 use rusqlite::{Connection, types};
 
@@ -22,8 +24,25 @@ use super::{ScriptEnd, Shell, SqlArgs};
 
 struct Server {
     address: String,
-    requests: Arc<AtomicUsize>,
+    state: Arc<State>,
     dir: tempfile::TempDir,
+}
+
+#[derive(Default)]
+struct State {
+    requests: AtomicUsize,
+    /// Number of times that requests have arrived.
+    arrivals: AtomicUsize,
+    /// Without this, the server refuses Hello, as dqlite does.
+    is_quire: AtomicBool,
+    /// What happens to each of the next queries.
+    faults: Mutex<VecDeque<Option<Fault>>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Fault {
+    Close,
+    NotLeader,
 }
 
 fn server() -> Server {
@@ -31,18 +50,19 @@ fn server() -> Server {
     let address = listener.local_addr().unwrap().to_string();
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
-    let requests = Arc::new(AtomicUsize::new(0));
-    let (name, count) = (address.clone(), requests.clone());
+    let state = Arc::new(State::default());
+    let (name, shared) = (address.clone(), state.clone());
     std::thread::spawn(move || {
         for stream in listener.incoming() {
-            let (path, name, count) = (path.clone(), name.clone(), count.clone());
-            std::thread::spawn(move || serve(stream.unwrap(), &path, &name, &count));
+            let (path, name, state) = (path.clone(), name.clone(), shared.clone());
+            std::thread::spawn(move || serve(stream.unwrap(), &path, &name, &state));
         }
     });
-    Server { address, requests, dir }
+    Server { address, state, dir }
 }
 
-fn serve(mut stream: TcpStream, path: &Path, name: &str, count: &AtomicUsize) {
+fn serve(mut stream: TcpStream, path: &Path, name: &str, state: &State) {
+    stream.set_nodelay(true).unwrap();
     let sqlite = Connection::open(path).unwrap();
     sqlite.pragma_update(None, "journal_mode", "wal").unwrap();
     let mut decoder = FrameDecoder::new(64 << 20);
@@ -55,18 +75,30 @@ fn serve(mut stream: TcpStream, path: &Path, name: &str, count: &AtomicUsize) {
         }
         decoder.push(&bytes[..got]);
         greeted = greeted || decoder.handshake_word().is_some();
+        state.arrivals.fetch_add(1, Ordering::SeqCst);
         while let Some(frame) = decoder.next_frame().unwrap() {
-            count.fetch_add(1, Ordering::SeqCst);
-            let out = answer(&sqlite, name, &frame);
-            stream.write_all(&out).unwrap();
+            state.requests.fetch_add(1, Ordering::SeqCst);
+            let Some(out) = answer(&sqlite, name, state, &frame) else { return };
+            if stream.write_all(&out).is_err() {
+                return;
+            }
         }
     }
 }
 
-fn answer(sqlite: &Connection, name: &str, frame: &Frame) -> BytesMut {
+fn answer(sqlite: &Connection, name: &str, state: &State, frame: &Frame) -> Option<BytesMut> {
     let mut out = BytesMut::new();
     let response = match Request::decode(frame).unwrap() {
         Request::Leader => Ok(Response::Node { id: 1, address: name.into() }),
+        Request::Hello { .. } if state.is_quire.load(Ordering::SeqCst) => {
+            Ok(Response::HelloOk { version: 1, node: 1, cluster: None })
+        }
+        Request::QuerySql { .. } if let Some(fault) = state.faults.lock().pop_front().flatten() => {
+            match fault {
+                Fault::Close => return None,
+                Fault::NotLeader => Ok(Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT)),
+            }
+        }
         Request::Open { .. } => Ok(Response::Db { id: 0 }),
         Request::ExecSql { sql, params, .. } => {
             let last_insert_id = || sqlite.last_insert_rowid();
@@ -77,7 +109,7 @@ fn answer(sqlite: &Connection, name: &str, frame: &Frame) -> BytesMut {
         }
         Request::QuerySql { sql, params, .. } => {
             match query(sqlite, sql.as_str().unwrap(), &params, &mut out) {
-                Ok(()) => return out,
+                Ok(()) => return Some(out),
                 Err(error) => Err(error),
             }
         }
@@ -94,7 +126,7 @@ fn answer(sqlite: &Connection, name: &str, frame: &Frame) -> BytesMut {
         error => Response::failure(1, &error.to_string()),
     });
     response.encode(&mut out).unwrap();
-    out
+    Some(out)
 }
 
 fn bind(params: &Params) -> Vec<types::Value> {
@@ -246,10 +278,46 @@ async fn many_statements_take_few_requests() {
     text.push_str(&"INSERT INTO t VALUES('a row');\n".repeat(20_000));
     let (_, error) = server.run(Mode::Table, &text).await;
     assert_eq!(error, None);
-    assert!(server.requests.load(Ordering::SeqCst) < 20);
+    assert!(server.state.requests.load(Ordering::SeqCst) < 20);
     assert_eq!(server.csv("SELECT count(*) FROM t").await, "count(*) 20000 ");
     let (out, _) = server.run(Mode::Jsonl, "SELECT a FROM t").await;
     assert_eq!(out, "{\"a\":\"a row\"}\n".repeat(20_000));
+}
+
+#[tokio::test]
+async fn consecutive_reads_share_round_trips_only_with_quire() {
+    let script: String = (0..640).map(|n| format!("SELECT {n};")).collect();
+    let expected: String = (0..640).map(|n| format!("{n}\n")).collect();
+    for (is_quire, arrivals) in [(true, 0..64), (false, 640..700)] {
+        let server = server();
+        server.state.is_quire.store(is_quire, Ordering::SeqCst);
+        assert_eq!(server.run(Mode::List, &script).await, (expected.clone(), None));
+        let found = server.state.arrivals.load(Ordering::SeqCst);
+        assert!(arrivals.contains(&found), "{found}");
+    }
+}
+
+#[tokio::test]
+async fn reads_that_are_sent_ahead_give_their_own_rows_after_a_fault_at_any_of_them() {
+    let many = "WITH c(n) AS (SELECT 1 UNION SELECT n + 1 FROM c WHERE n < 900) SELECT n FROM c";
+    let script = format!(
+        "SELECT 'a';\n{many};\nSELECT * FROM missing;\nSELECT 'b';\nDELETE FROM t;\n\
+         SELECT count(*) FROM t;\nSELECT 1 WHERE 0;\nINSERT INTO t VALUES(1);\n\
+         SELECT count(*) FROM t;\nSELECT 'c'"
+    );
+    let server = server();
+    server.state.is_quire.store(true, Ordering::SeqCst);
+    server.run(Mode::List, "CREATE TABLE t(n)").await;
+    let first: String = (1..=900).map(|n| format!("{n}\n")).collect();
+
+    let stopped = server.run(Mode::List, &script).await;
+    assert_eq!(stopped, (format!("a\n{first}"), Some((3, "no such table: missing".to_owned()))));
+    for (before, fault) in (0..8).flat_map(|n| [(n, Fault::Close), (n, Fault::NotLeader)]) {
+        *server.state.faults.lock() = (0..before).map(|_| None).chain([Some(fault)]).collect();
+        let ran = server.run(Mode::List, &format!(".bail off\n{script}")).await;
+        assert_eq!(ran, (format!("a\n{first}b\n0\n1\nc\n"), None), "{fault:?} after {before}");
+        assert!(server.state.faults.lock().is_empty());
+    }
 }
 
 #[tokio::test]

@@ -29,6 +29,8 @@ const COMMIT: &str = "COMMIT";
 /// and statement id. A `Batch` has its database id already: that id is always 0.
 #[derive(Clone, Debug)]
 pub(crate) enum Op {
+    /// Sends nothing. The caller only wants the connection.
+    Connect,
     /// A request that needs neither a database id nor a statement id.
     Plain(Request),
     Exec(Text, Params),
@@ -45,7 +47,7 @@ pub(crate) enum Op {
 impl Op {
     pub(crate) fn sql(&self) -> Option<&str> {
         match self {
-            Op::Plain(_) | Op::Batch(_) | Op::BatchRows(_) => None,
+            Op::Connect | Op::Plain(_) | Op::Batch(_) | Op::BatchRows(_) => None,
             Op::Exec(sql, _) | Op::Query(sql, _) => sql.as_str(),
             Op::Prepare(sql) | Op::ExecPrepared(sql, _) | Op::QueryPrepared(sql, _) => Some(sql),
         }
@@ -79,6 +81,7 @@ impl Op {
             return Err(DriverError::Invalid("a statement cannot hold a NUL".to_owned()));
         }
         let (sql, params) = match self {
+            Op::Connect => (0, 0),
             Op::Plain(request) | Op::Batch(request) | Op::BatchRows(request) => {
                 (request.encoded_bytes_max(), 0)
             }
@@ -112,6 +115,7 @@ impl Op {
         // fail: after a DROP TABLE has run, the table is gone.
         let as_text = once.is_some_and(Sending::is_in_doubt);
         let request = match self {
+            Op::Connect => return Ok(Response::Empty),
             Op::Plain(request) => return connection.request(request, deadline).await,
             Op::Batch(batch) => return perform_batch(batch, connection, once, deadline).await,
             Op::BatchRows(batch) => batch.clone(),

@@ -6,8 +6,8 @@
 //!
 //! *Invariant*: an answer is *pending* from the sending of its request until its last message is
 //! read. While an answer is pending, only an Interrupt request may be sent, and no other caller
-//! gets the connection. The one exception is a statement with a request id: the id and the
-//! statement are two requests that are sent together.
+//! gets the connection. But requests may be sent together: a statement with its request id, or the
+//! reads of a [`Pipeline`](crate::Pipeline).
 
 use std::collections::VecDeque;
 use std::io;
@@ -232,6 +232,14 @@ impl Connection {
         self.pending_answers > 0
     }
 
+    pub(crate) fn pending_answers(&self) -> usize {
+        self.pending_answers
+    }
+
+    pub(crate) fn is_quire(&self) -> bool {
+        self.extension != Extension::Absent
+    }
+
     pub(crate) fn database_id(&self) -> u32 {
         self.database.as_ref().map_or(0, |(_, id)| *id)
     }
@@ -294,6 +302,18 @@ impl Connection {
             return Err(Fault::Lost("the server broke the protocol: an id refused".to_owned()));
         }
         self.response(deadline).await
+    }
+
+    /// Sends requests, and reads no answer.
+    pub(crate) async fn send_ahead(
+        &mut self,
+        requests: &[Request],
+        deadline: Instant,
+    ) -> Result<(), Fault> {
+        self.send(&Vec::from_iter(requests), deadline).await?;
+        // An Interrupt would stop only the last of them.
+        self.interruptible = false;
+        Ok(())
     }
 
     /// Sends requests. Each adds a pending answer, even if this future is dropped halfway.
