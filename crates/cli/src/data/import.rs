@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `database` | the steps for a whole database |
 //! | `source`, `dump` | reads an SQLite file; first turns a dump into one |
+//! | `bound` | the INSERTs of a dump that need no compiling |
 //! | `literals` | the values of a dump that SQLite would change |
 //! | `contents` | the tables of that file, and what a replacement would lose |
 //! | `load` | the steps for the rows of a table |
@@ -17,6 +18,7 @@
 //! user asks for `--commit-every`. The user's file is only read.
 
 mod bookmark;
+mod bound;
 mod contents;
 mod database;
 mod definition;

@@ -97,19 +97,23 @@ fn pass(text: &str, lines: usize) -> Result<usize> {
     Ok(ends(text))
 }
 
+/// Returns an INSERT up to the end of its VALUES, unless it has a query before that word.
+pub fn head_of(statement: &str) -> Option<&str> {
+    if Verb::of(statement) != Verb::Insert {
+        return None;
+    }
+    let word = lexer::tokens(statement).find(|it| lexer::is_any(it, &["VALUES", "SELECT", "WITH"]));
+    let word = word.filter(|word| word.eq_ignore_ascii_case("VALUES"))?;
+    Some(&statement[..lexer::offset(statement, word) + word.len()])
+}
+
 /// Splits `INSERT .. VALUES (..), (..)` into its head and lists of rows of about `bytes`. SQLite
 /// needs many times the size of a statement to compile it. Returns `None` for any other statement.
 pub fn split_rows(statement: &str, bytes: usize) -> Option<(&str, Vec<&str>)> {
     const SAFE: [&str; 7] = ["NULL", "X", "TRUE", "FALSE", "REPLACE", "CHAR", "UNISTR"];
-    if statement.len() <= bytes || Verb::of(statement) != Verb::Insert {
-        return None;
-    }
-    let mut tokens = lexer::tokens(statement);
-    let word = tokens.find(|token| lexer::is_any(token, &["VALUES", "SELECT", "WITH"]));
-    let word = word.filter(|word| word.eq_ignore_ascii_case("VALUES"))?;
-    let head = &statement[..lexer::offset(statement, word) + word.len()];
+    let head = head_of(statement).filter(|_| statement.len() > bytes)?;
     let (mut lists, mut start, mut depth) = (Vec::new(), head.len(), 0_usize);
-    for token in tokens {
+    for token in lexer::tokens(&statement[head.len()..]) {
         let at = lexer::offset(statement, token);
         match token {
             "(" => depth += 1,

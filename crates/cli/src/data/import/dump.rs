@@ -17,6 +17,7 @@ use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 use crate::data::Functions;
 use quire_client::sql::{self, Piece, Verb, lexer};
 
+use super::bound::BoundInserts;
 use super::contents::has_rows;
 use super::literals::Literals;
 use crate::data::files::dialects;
@@ -192,6 +193,7 @@ pub(super) fn load(
 
     let mut remarks = Remarks::default();
     let mut literals = Literals::new(reading.origin == Origin::Mysql || reading.options.escapes);
+    let mut inserts = BoundInserts::new(&sqlite)?;
     let mut visit = |part: Part<'_>| match part {
         Part::Statement(piece) => {
             reading.check_rollback(piece, &mut remarks)?;
@@ -212,7 +214,12 @@ pub(super) fn load(
             }
 
             let text = literals.read(&sqlite, Piece { text: &text, ..piece })?;
-            run(&sqlite, Piece { text: &text, ..piece }).map_err(|it| reading.explain(it, &text))
+            let ran = match inserts.run(&text) {
+                Ok(true) => Ok(()),
+                Ok(false) => run(&sqlite, Piece { text: &text, ..piece }),
+                Err(error) => Err(explain(error, piece.line, &text)),
+            };
+            ran.map_err(|error| reading.explain(error, &text))
         }
         Part::Comment(piece) => {
             if let Some(remark) = remark_on_comment(piece.text) {
@@ -230,6 +237,7 @@ pub(super) fn load(
         statements::split(dump, &mut visit)
     };
     split.map_err(|error| reading.explain_encoding(error))?;
+    drop(inserts);
 
     ensure!(sqlite.is_autocommit(), CUT);
     if sqlite.pragma_query_value(None, "page_count", |row| row.get::<_, u32>(0))? == 0 {
