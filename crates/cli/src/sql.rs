@@ -37,6 +37,9 @@ use crate::output::table::Output;
 pub use args::SqlArgs;
 use runner::{ScriptEnd, Shell, report};
 
+/// As much as a pipe takes at once.
+const OUTPUT_BUFFER_BYTES: usize = 64 << 10;
+
 pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitCode> {
     args.check_local_node().await?;
     let text = match (args.sql.take(), &args.file) {
@@ -52,7 +55,8 @@ pub(crate) async fn run(mut args: SqlArgs, functions: Functions) -> Result<ExitC
         _ => io::read_to_string(quire_base::text::Reader::new(io::stdin()))
             .context("cannot read standard input")?,
     };
-    let out = escape::protect(Box::new(BufWriter::new(io::stdout())), io::stdout().is_terminal());
+    let out = BufWriter::with_capacity(OUTPUT_BUFFER_BYTES, io::stdout());
+    let out = escape::protect(Box::new(out), io::stdout().is_terminal());
     if args.past.as_of.is_some() {
         let cluster = ClusterArgs { server: args.server.clone(), timeout: args.timeout };
         let mut output = Output::new(out, args.mode);

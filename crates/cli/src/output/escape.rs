@@ -26,6 +26,11 @@ fn escape(text: &str, kept: &[char]) -> String {
 
 /// Escapes control characters except `\n`, and bytes that are not UTF-8, as the shell's tables do.
 pub fn printable(text: &[u8]) -> String {
+    if let Ok(text) = str::from_utf8(text)
+        && !text.contains(char::is_control)
+    {
+        return text.to_owned();
+    }
     let mut shown = String::with_capacity(text.len());
     for chunk in text.utf8_chunks() {
         for c in chunk.valid().chars() {

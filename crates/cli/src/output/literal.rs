@@ -6,6 +6,9 @@ use std::collections::BTreeSet;
 
 use quire_base::sql::{self, lexer};
 use quire_client::Value;
+use quire_client::wire::ValueRef;
+
+use super::float::with_margin;
 
 pub(crate) const KEYWORDS: &str = "ABORT ACTION ADD AFTER ALL ALTER ALWAYS ANALYZE AND AS ASC \
     ATTACH AUTOINCREMENT BEFORE BEGIN BETWEEN BY CASCADE CASE CAST CHECK COLLATE COLUMN COMMIT \
@@ -45,18 +48,33 @@ pub fn statement(stored: &str) -> String {
 
 /// Returns the INSERT for one row, with its line end. `target` is SQL, such as `t` or `t(a,b)`.
 pub fn insert(target: &str, row: &[Value], keeps_newlines: bool) -> String {
-    let values: Vec<String> = row.iter().map(|it| value(it, keeps_newlines)).collect();
-    format!("INSERT INTO {target} VALUES({});\n", values.join(","))
+    let mut sql = String::with_capacity(target.len() + 32 * (1 + row.len()));
+    sql.extend(["INSERT INTO ", target, " VALUES("]);
+    for (at, value) in row.iter().enumerate() {
+        sql.extend((at > 0).then_some(','));
+        push_value(&mut sql, value, keeps_newlines);
+    }
+    sql + ");\n"
 }
 
 pub fn value(value: &Value, keeps_newlines: bool) -> String {
-    match value {
-        Value::Null | Value::Refused(_) => "NULL".to_owned(),
-        Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
-        Value::Boolean(value) => u8::from(*value).to_string(),
-        Value::Float(value) => float(*value),
-        Value::Text(value) | Value::Iso8601(value) => text(value.as_bytes(), keeps_newlines),
-        Value::Blob(blob) => format!("X'{}'", hex::encode(blob)),
+    let mut sql = String::new();
+    push_value(&mut sql, value, keeps_newlines);
+    sql
+}
+
+fn push_value(sql: &mut String, value: &Value, keeps_newlines: bool) {
+    match value.as_ref().stored() {
+        ValueRef::Integer(integer) => sql.push_str(itoa::Buffer::new().format(integer)),
+        ValueRef::Float(value) => sql.push_str(&float(value)),
+        ValueRef::Text(bytes) => match str::from_utf8(bytes) {
+            Ok(plain) if !plain.contains(|c: char| c.is_control() || c == '\'') => {
+                sql.extend(["'", plain, "'"])
+            }
+            _ => sql.push_str(&text(bytes, keeps_newlines)),
+        },
+        ValueRef::Blob(blob) => sql.extend(["X'", &hex::encode(blob), "'"]),
+        _ => sql.push_str("NULL"),
     }
 }
 
@@ -92,17 +110,6 @@ fn float(value: f64) -> String {
         0.0 => format!("{value:?}"),
         ..1e-60 => format!("{}/{SCALE}", float(value * SCALE as f64)),
         1e60.. => format!("{}*{SCALE}", float(value / SCALE as f64)),
-        size if has_margin(size) == Some(true) => format!("{value:?}"),
-        _ => format!("{value:.17e}"),
+        _ => with_margin(value),
     }
-}
-
-/// True if the shortest decimal form of `size` rounds to `size` even after such an error.
-fn has_margin(size: f64) -> Option<bool> {
-    let shortest = format!("{size:e}").replace('.', "");
-    let (digits, exponent) = shortest.split_once('e')?;
-    let digits: u128 = format!("{digits:0<21}").parse().ok()?;
-    let (exponent, error) = (exponent.parse::<i32>().ok()? - 20, digits >> 61);
-    let rounds_back = |digits| format!("{digits}e{exponent}").parse() == Ok(size);
-    Some(rounds_back(digits - error) && rounds_back(digits + error))
 }

@@ -30,7 +30,7 @@ use quire_client::wire::Value;
 use crate::output::escape::{self, printable};
 use crate::output::literal;
 pub use cell::make_unique;
-use cell::{csv_field, json_object, table_cell};
+use cell::table_cell;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
@@ -117,6 +117,10 @@ pub struct Output<'w> {
 pub struct ResultWriter<'a, 'w> {
     output: &'a mut Output<'w>,
     columns: Vec<String>,
+    /// What precedes the value of each column, in the modes that repeat the names.
+    labels: Vec<String>,
+    /// The current row. It leaves in one piece, because a terminal needs whole characters.
+    text: Vec<u8>,
     /// Table and columns of the mode `insert`, as SQL.
     target: String,
     pending: Vec<Vec<String>>,
@@ -137,8 +141,17 @@ impl<'w> Output<'w> {
 
     pub fn begin(&mut self, columns: &[String]) -> ResultWriter<'_, 'w> {
         let (mut columns, mut target) = (columns.to_vec(), String::new());
+        let mut labels = Vec::new();
         match self.mode {
-            Mode::Json | Mode::Jsonl => make_unique(&mut columns),
+            Mode::Json | Mode::Jsonl => {
+                make_unique(&mut columns);
+                labels.extend(columns.iter().map(|name| cell::json_key(name)));
+            }
+            Mode::Line => {
+                let width = columns.iter().map(|name| name.chars().count()).fold(5, usize::max);
+                let indent = |name: &str| " ".repeat(width - name.chars().count());
+                labels.extend(columns.iter().map(|name| format!("{}{name} = ", indent(name))));
+            }
             Mode::Insert => {
                 target = literal::name(self.style.table.as_deref().unwrap_or("table"));
                 if self.has_header() {
@@ -148,8 +161,16 @@ impl<'w> Output<'w> {
             }
             _ => {}
         }
-        let (pending, pending_bytes, has_rows) = (Vec::new(), 0, false);
-        ResultWriter { output: self, columns, target, pending, pending_bytes, has_rows }
+        ResultWriter {
+            output: self,
+            columns,
+            labels,
+            text: Vec::new(),
+            target,
+            pending: Vec::new(),
+            pending_bytes: 0,
+            has_rows: false,
+        }
     }
 
     /// Writes a result that is complete already. A closed pipe (`| head`) is not an error.
@@ -201,46 +222,47 @@ impl<'w> Output<'w> {
             value => table_cell(value),
         };
         match self.mode {
-            Mode::Markdown => shown.replace('|', "\\|").replace('\n', "<br>"),
-            Mode::Html => cell::html(&shown),
+            Mode::Markdown => cell::markdown(shown),
+            Mode::Html => cell::html(shown),
             _ => shown,
         }
     }
 
-    fn write_separated(&mut self, row: &[Value]) -> io::Result<()> {
+    fn put_separated(&self, text: &mut Vec<u8>, row: &[Value]) {
         let separator = self.separator().unwrap_or(if self.mode == Mode::List { "|" } else { "," });
-        let field = |value: &Value| match self.mode {
-            Mode::Csv => csv_field(value, separator, self.null()),
-            _ => cell::plain(value, self.null()),
+        let put_field = |text: &mut Vec<u8>, value: &Value| match self.mode {
+            Mode::Csv => cell::put_csv(text, value, separator, self.null()),
+            _ => cell::put_plain(text, value, self.null()),
         };
-        let fields = row.iter().map(|value| match value {
-            _ if self.mode == Mode::Quote => literal::value(value, true).into_bytes(),
-            Value::Text(text) | Value::Iso8601(text)
-                if self.style.guards_formulas && needs_guard(text.as_bytes()) =>
-            {
-                field(&Value::Text([b"'", text.as_bytes()].concat().into()))
+        for (at, value) in row.iter().enumerate() {
+            if at > 0 {
+                put(text, [separator]);
             }
-            _ => field(value),
-        });
-        let line = fields.collect::<Vec<_>>().join(separator.as_bytes());
+            match value {
+                _ if self.mode == Mode::Quote => put(text, [&literal::value(value, true)]),
+                Value::Text(formula) | Value::Iso8601(formula)
+                    if self.style.guards_formulas && needs_guard(formula.as_bytes()) =>
+                {
+                    put_field(text, &Value::Text([b"'", formula.as_bytes()].concat().into()))
+                }
+                _ => put_field(text, value),
+            }
+        }
         let usual_end = if self.mode == Mode::Csv { "\r\n" } else { "\n" };
-        self.out.write_all(&line)?;
-        self.out.write_all(self.style.row_end.as_deref().unwrap_or(usual_end).as_bytes())
+        put(text, [self.style.row_end.as_deref().unwrap_or(usual_end)]);
     }
 
-    fn write_html(&mut self, tag: &str, row: &[Value]) -> io::Result<()> {
-        let cells: String =
-            row.iter().map(|it| format!("<{tag}>{}</{tag}>\n", self.cell(it))).collect();
-        writeln!(self.out, "<TR>{cells}</TR>")
+    fn put_html(&self, text: &mut Vec<u8>, tag: &str, row: &[Value]) {
+        put(text, ["<TR>"]);
+        for value in row {
+            put(text, ["<", tag, ">", &self.cell(value), "</", tag, ">\n"]);
+        }
+        put(text, ["</TR>\n"]);
     }
+}
 
-    fn write_lines(&mut self, columns: &[String], row: &[Value]) -> io::Result<()> {
-        let width = columns.iter().map(|name| name.chars().count()).fold(5, usize::max);
-        columns.iter().zip(row).try_for_each(|(name, value)| {
-            let indent = " ".repeat(width - name.chars().count());
-            self.line(&format!("{indent}{name} = {}", self.cell(value)))
-        })
-    }
+fn put<const N: usize>(text: &mut Vec<u8>, parts: [&str; N]) {
+    parts.iter().for_each(|part| text.extend_from_slice(part.as_bytes()));
 }
 
 impl ResultWriter<'_, '_> {
@@ -249,20 +271,29 @@ impl ResultWriter<'_, '_> {
         if is_first {
             self.write_header()?;
         }
-        let output = &mut *self.output;
+        let ResultWriter { output, labels, text, .. } = self;
+        text.clear();
         match output.mode {
-            Mode::Table | Mode::Column | Mode::Box | Mode::Markdown => self.hold(row),
-            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => output.write_separated(row),
-            Mode::Jsonl => output.line(&json_object(&self.columns, row)),
-            Mode::Json => {
-                let before = if is_first { "[" } else { ",\n" };
-                write!(output.out, "{before}{}", json_object(&self.columns, row))
+            Mode::Table | Mode::Column | Mode::Box | Mode::Markdown => return self.hold(row),
+            Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => output.put_separated(text, row),
+            Mode::Jsonl => {
+                cell::put_json_object(text, labels, row)?;
+                put(text, ["\n"]);
             }
-            Mode::Line if is_first => output.write_lines(&self.columns, row),
-            Mode::Line => output.line("").and_then(|()| output.write_lines(&self.columns, row)),
-            Mode::Insert => write!(output.out, "{}", literal::insert(&self.target, row, false)),
-            Mode::Html => output.write_html("TD", row),
+            Mode::Json => {
+                put(text, [if is_first { "[" } else { ",\n" }]);
+                cell::put_json_object(text, labels, row)?;
+            }
+            Mode::Line => {
+                put(text, [if is_first { "" } else { "\n" }]);
+                for (label, value) in labels.iter().zip(row) {
+                    put(text, [label, &output.cell(value), "\n"]);
+                }
+            }
+            Mode::Insert => put(text, [&literal::insert(&self.target, row, false)]),
+            Mode::Html => output.put_html(text, "TD", row),
         }
+        output.out.write_all(text)
     }
 
     pub fn finish(mut self) -> io::Result<()> {
@@ -282,14 +313,16 @@ impl ResultWriter<'_, '_> {
 
     fn write_header(&mut self) -> io::Result<()> {
         let names = self.names();
+        let mut text = Vec::new();
         match self.output.mode {
-            _ if !self.output.has_header() => Ok(()),
+            _ if !self.output.has_header() => {}
             Mode::Csv | Mode::List | Mode::Tabs | Mode::Quote => {
-                self.output.write_separated(&names)
+                self.output.put_separated(&mut text, &names)
             }
-            Mode::Html => self.output.write_html("TH", &names),
-            _ => Ok(()),
+            Mode::Html => self.output.put_html(&mut text, "TH", &names),
+            _ => {}
         }
+        self.output.out.write_all(&text)
     }
 
     fn hold(&mut self, row: &[Value]) -> io::Result<()> {
@@ -303,20 +336,26 @@ impl ResultWriter<'_, '_> {
     }
 
     fn draw(&mut self) -> io::Result<()> {
-        let names: Vec<String> = self.names().iter().map(|name| self.output.cell(name)).collect();
-        let (rows, has_header) = (std::mem::take(&mut self.pending), self.output.has_header());
+        let mut names = Vec::from_iter(self.names().iter().map(|name| self.output.cell(name)));
+        let mut rows = std::mem::take(&mut self.pending);
+        let has_header = self.output.has_header();
         self.pending_bytes = 0;
         let out = &mut self.output.out;
         match self.output.mode {
             Mode::Column => grid::COLUMN.draw(out, &names, has_header, &rows),
             Mode::Box => grid::BOX.draw(out, &names, has_header, &rows),
             Mode::Markdown => grid::MARKDOWN.draw(out, &names, has_header, &rows),
-            _ => {
+            _ if let Some(width) = self.output.width => {
                 let mut table = if has_header { with_header(names) } else { without_header() };
-                if let Some(width) = self.output.width {
-                    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
-                }
+                table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
                 writeln!(out, "{}", table.add_rows(rows))
+            }
+            _ => {
+                // Unlike in sqlite3's modes, a last line end shows, and a hidden name takes no room.
+                let cells = rows.iter_mut().flatten().chain(&mut names);
+                cells.filter(|cell| cell.ends_with('\n')).for_each(|cell| cell.push('\n'));
+                names.iter_mut().filter(|_| !has_header).for_each(String::clear);
+                grid::TABLE.draw(out, &names, has_header, &rows)
             }
         }
     }
@@ -337,7 +376,6 @@ fn without_header() -> Table {
 
 #[cfg(test)]
 mod tests {
-    use super::cell::json_value;
     use super::*;
 
     fn show(mode: Mode, columns: &[&str], rows: &[Vec<Value>]) -> String {
@@ -383,7 +421,8 @@ mod tests {
         for line in shown.lines() {
             serde_json::from_str::<serde_json::Value>(line).unwrap();
         }
-        assert_eq!(json_value(&Value::Float(f64::INFINITY)), "9.0e999");
+        let infinity = show(Mode::Jsonl, &["n"], &[vec![Value::Float(f64::INFINITY)]]);
+        assert_eq!(infinity, "{\"n\":9.0e999}\n");
         let row = vec![Value::Integer(1), Value::Integer(2), Value::Integer(3)];
         let shown = show(Mode::Jsonl, &["n", "n", "n_2"], &[row]);
         assert_eq!(shown, "{\"n\":1,\"n_3\":2,\"n_2\":3}\n");
@@ -407,12 +446,35 @@ mod tests {
     }
 
     #[test]
+    fn a_table_looks_the_same_in_a_pipe_and_on_a_wide_terminal() {
+        let texts = ["", "a", "two\nlines", "end\n", "\n\n", " 表格 ", "e\u{301}", "👍🏽", "\t"];
+        let rows: Vec<Vec<Value>> = texts.map(|it| vec![it.into(), "".into(), Value::Null]).into();
+        for (count, headers) in [(0, true), (1, true), (9, true), (1, false), (9, false)] {
+            let [piped, wide] = [None, Some(1000)].map(|width| {
+                let mut out = Vec::new();
+                let mut output = Output::new(&mut out, Mode::Table);
+                output.width = width;
+                output.style.headers = Some(headers);
+                output.table(&["a long name\n", "", "n"], &rows[..count]).unwrap();
+                drop(output);
+                String::from_utf8(out).unwrap()
+            });
+            assert_eq!(piped, wide, "\n{piped}{wide}");
+        }
+    }
+
+    #[test]
     fn no_mode_loses_bytes() {
         let latin = Value::Text(b"\"\xE4".to_vec().into());
         assert_eq!(table_cell(&latin), "\"\\xe4");
-        assert_eq!(csv_field(&latin, ",", ""), b"\"\"\"\xE4\"");
-        assert_eq!(json_value(&latin), r#"{"base64":"IuQ="}"#);
-        assert_eq!(csv_field(&Value::Blob(Vec::new().into()), ",", ""), b"\"\"");
+        let csv_field = |value: &Value| {
+            let mut field = Vec::new();
+            cell::put_csv(&mut field, value, ",", "");
+            field
+        };
+        assert_eq!(csv_field(&latin), b"\"\"\"\xE4\"");
+        assert_eq!(csv_field(&Value::Blob(Vec::new().into())), b"\"\"");
+        assert_eq!(show(Mode::Jsonl, &["x"], &[vec![latin]]), "{\"x\":{\"base64\":\"IuQ=\"}}\n");
     }
 
     #[test]

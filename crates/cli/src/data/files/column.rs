@@ -132,8 +132,8 @@ impl Column {
     }
 
     fn name_ends_with(&self, ends: &[&str]) -> bool {
-        let lower = self.name.to_ascii_lowercase();
-        ends.iter().any(|end| lower.ends_with(end))
+        let last = |count: usize| self.name.get(self.name.len().checked_sub(count)?..);
+        ends.iter().any(|end| last(end.len()).is_some_and(|it| it.eq_ignore_ascii_case(end)))
     }
 
     /// Returns a type with the affinity of this column.

@@ -273,12 +273,11 @@ impl Reader {
             Class::Fixed(_) | Class::Gap(_) => return false,
         };
         let is_rewritten = || {
-            let is_count = self.column.is_named_date() && dates::may_be_day_count(word);
             if dates::is_readable(word) {
-                word != field.text
-            } else {
-                is_count || dates::detect(word, options).next().is_some()
+                return word != field.text;
             }
+            let is_count = dates::may_be_day_count(word) && self.column.is_named_date();
+            is_count || dates::detect(word, options).next().is_some()
         };
         let is_number = || numbers::by_any_mark(word).is_some();
         match self.allowed {

@@ -1,12 +1,15 @@
 //! The forms of one value in the modes.
 
 use std::collections::BTreeSet;
+use std::io::{self, Write as _};
 
 use base64::prelude::*;
+use itoa::Buffer as Digits;
 
 use quire_client::wire::Value;
 
 use crate::output::escape::printable;
+use crate::output::float::shortest;
 
 /// Adds a number to repeated column names, because a JSON object has each key only once. The new
 /// key is never the name of another column.
@@ -24,14 +27,14 @@ fn float(value: f64) -> String {
     match value {
         f64::INFINITY => "Inf".to_owned(),
         f64::NEG_INFINITY => "-Inf".to_owned(),
-        value => format!("{value:?}"),
+        value => shortest(value),
     }
 }
 
 pub(super) fn table_cell(value: &Value) -> String {
     match value {
         Value::Null | Value::Refused(_) => "NULL".to_owned(),
-        Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
+        Value::Integer(value) | Value::UnixTime(value) => Digits::new().format(*value).to_owned(),
         Value::Float(value) => float(*value),
         Value::Text(text) | Value::Iso8601(text) => printable(text.as_bytes()),
         Value::Blob(blob) => format!("x'{}'", hex::encode(blob)),
@@ -39,65 +42,92 @@ pub(super) fn table_cell(value: &Value) -> String {
     }
 }
 
-pub(super) fn json_object(columns: &[String], row: &[Value]) -> String {
-    let quoted = |text: &str| serde_json::Value::from(text).to_string();
-    let fields: Vec<String> = columns
-        .iter()
-        .zip(row)
-        .map(|(name, value)| format!("{}:{}", quoted(name), json_value(value)))
-        .collect();
-    format!("{{{}}}", fields.join(","))
+/// Returns what precedes a column's value in an object of JSON.
+pub(super) fn json_key(name: &str) -> String {
+    format!("{}:", serde_json::Value::from(name))
 }
 
-pub(super) fn json_value(value: &Value) -> String {
+pub(super) fn put_json_object(out: &mut Vec<u8>, keys: &[String], row: &[Value]) -> io::Result<()> {
+    out.push(b'{');
+    for (at, (key, value)) in keys.iter().zip(row).enumerate() {
+        out.extend((at > 0).then_some(b','));
+        out.extend_from_slice(key.as_bytes());
+        put_json(out, value)?;
+    }
+    out.write_all(b"}")
+}
+
+fn put_json(out: &mut Vec<u8>, value: &Value) -> io::Result<()> {
     match value {
-        Value::Null | Value::Refused(_) => "null".to_owned(),
-        Value::Integer(value) | Value::UnixTime(value) => value.to_string(),
+        Value::Null | Value::Refused(_) => out.write_all(b"null"),
         // JSON has no infinity. Like SQLite, writes a number that is too large for a float.
-        Value::Float(f64::INFINITY) => "9.0e999".to_owned(),
-        Value::Float(f64::NEG_INFINITY) => "-9.0e999".to_owned(),
-        Value::Float(value) if value.is_nan() => "null".to_owned(),
-        Value::Float(value) => format!("{value:?}"),
+        Value::Float(f64::INFINITY) => out.write_all(b"9.0e999"),
+        Value::Float(f64::NEG_INFINITY) => out.write_all(b"-9.0e999"),
+        Value::Float(value) if value.is_nan() => out.write_all(b"null"),
+        Value::Integer(_) | Value::UnixTime(_) | Value::Float(_) => {
+            put_plain(out, value, "");
+            Ok(())
+        }
         Value::Text(text) | Value::Iso8601(text) => match text.as_str() {
-            Some(text) => serde_json::json!(text).to_string(),
-            None => {
-                serde_json::json!({"base64": BASE64_STANDARD.encode(text.as_bytes())}).to_string()
-            }
+            Some(text) => Ok(serde_json::to_writer(out, text)?),
+            None => write!(out, r#"{{"base64":"{}"}}"#, BASE64_STANDARD.encode(text.as_bytes())),
         },
-        Value::Blob(blob) => format!("\"{}\"", hex::encode(blob)),
-        Value::Boolean(value) => value.to_string(),
+        Value::Blob(blob) => write!(out, "\"{}\"", hex::encode(blob)),
+        Value::Boolean(value) => write!(out, "{value}"),
     }
 }
 
-/// Returns the bytes of a text or a blob unchanged.
-pub(super) fn plain(value: &Value, null: &str) -> Vec<u8> {
+/// Appends the bytes of a text or a blob unchanged.
+pub(super) fn put_plain(out: &mut Vec<u8>, value: &Value, null: &str) {
     match value {
-        Value::Null => null.into(),
-        Value::Text(text) | Value::Iso8601(text) => text.as_bytes().to_vec(),
-        Value::Blob(blob) => blob.to_vec(),
-        value => table_cell(value).into_bytes(),
+        Value::Null => out.extend_from_slice(null.as_bytes()),
+        Value::Integer(value) => out.extend_from_slice(Digits::new().format(*value).as_bytes()),
+        Value::Text(text) | Value::Iso8601(text) => out.extend_from_slice(text.as_bytes()),
+        Value::Blob(blob) => out.extend_from_slice(blob),
+        value => out.extend_from_slice(table_cell(value).as_bytes()),
     }
 }
 
-pub(super) fn html(text: &str) -> String {
-    let entities = [('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\'', "&#39;")];
-    entities.iter().fold(text.to_owned(), |text, (c, entity)| text.replace(*c, entity))
+pub(super) fn html(text: String) -> String {
+    replace_each(
+        text,
+        &[('&', "&amp;"), ('<', "&lt;"), ('>', "&gt;"), ('"', "&quot;"), ('\'', "&#39;")],
+    )
+}
+
+pub(super) fn markdown(text: String) -> String {
+    replace_each(text, &[('|', "\\|"), ('\n', "<br>")])
+}
+
+fn replace_each(text: String, replacements: &[(char, &str)]) -> String {
+    if !text.contains(|c| replacements.iter().any(|(old, _)| c == *old)) {
+        return text;
+    }
+    replacements.iter().fold(text, |text, (old, new)| text.replace(*old, new))
 }
 
 /// Quotes a value if RFC 4180 requires it, if it begins or ends with white space, or if it would
 /// look like NULL.
-pub(super) fn csv_field(value: &Value, separator: &str, null: &str) -> Vec<u8> {
-    let text = match value {
-        Value::Null => return null.into(),
-        Value::Blob(blob) => hex::encode(blob).into_bytes(),
-        value => plain(value, null),
-    };
-    let shown = String::from_utf8_lossy(&text);
-    let has_syntax = shown.contains(['"', '\r', '\n']) || shown.contains(separator);
-    if has_syntax || text.is_empty() || shown == null || shown.trim() != shown {
-        let parts: Vec<&[u8]> = text.split(|byte| *byte == b'"').collect();
-        [&b"\""[..], &parts.join(&b"\"\""[..]), b"\""].concat()
-    } else {
-        text
+pub(super) fn put_csv(out: &mut Vec<u8>, value: &Value, separator: &str, null: &str) {
+    let start = out.len();
+    match value {
+        Value::Null => return out.extend_from_slice(null.as_bytes()),
+        Value::Blob(blob) => out.extend_from_slice(hex::encode(blob).as_bytes()),
+        value => put_plain(out, value, null),
     }
+    if needs_quotes(&out[start..], separator, null) {
+        let text = out.split_off(start);
+        let parts: Vec<&[u8]> = text.split(|byte| *byte == b'"').collect();
+        out.extend([&b"\""[..], &parts.join(&b"\"\""[..]), b"\""].concat());
+    }
+}
+
+fn needs_quotes(text: &[u8], separator: &str, null: &str) -> bool {
+    let Some(&initial) = separator.as_bytes().first() else { return true };
+    if text.iter().all(|&byte| byte.is_ascii_graphic() && byte != b'"' && byte != initial) {
+        return text.is_empty() || text == null.as_bytes();
+    }
+    let shown = String::from_utf8_lossy(text);
+    let has_syntax = shown.contains(['"', '\r', '\n']) || shown.contains(separator);
+    has_syntax || shown == null || shown.trim() != shown
 }

@@ -76,7 +76,7 @@ impl Writer {
         *is_quoted = false;
 
         let _infallible = match value {
-            ValueRef::Integer(number) => write!(text, "{number}"),
+            ValueRef::Integer(number) => text.write_str(itoa::Buffer::new().format(number)),
             ValueRef::Float(number) => text.write_str(&float_text(number)),
             ValueRef::Blob(blob) => write!(text, "x'{}'", hex::encode(blob)),
             ValueRef::Text(bytes) => {

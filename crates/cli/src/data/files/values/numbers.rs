@@ -85,7 +85,7 @@ pub(crate) enum Look {
     Code,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Number<'a> {
     pub amount: Amount,
     pub look: Look,
@@ -102,7 +102,18 @@ pub(crate) fn by_any_mark(text: &str) -> Option<Number<'_>> {
 /// Reads a number with this decimal mark. The other mark may group thousands.
 #[inline]
 pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<Number<'_>> {
-    let Ok(integer) = text.parse() else { return parse_formatted(text, decimal) };
+    let Ok(integer) = text.parse() else {
+        return match Shape::of(text) {
+            Shape::Short { fraction } if decimal == Decimal::Point => {
+                let amount = Amount::Float(text.parse().ok()?);
+                Some(Number { amount, look: Look::Plain, unit: "", fraction })
+            }
+            // As a separator of groups, the point needs three digits after it.
+            Shape::Short { fraction } if fraction.len() != 3 => None,
+            Shape::NoNumber => None,
+            _ => parse_formatted(text, decimal),
+        };
+    };
     let look = if has_leading_zeros(text.trim_start_matches(['-', '+'])) {
         Look::Code
     } else if text.starts_with('+') {
@@ -111,6 +122,44 @@ pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<Number<'_>> {
         Look::Plain
     };
     Some(Number { amount: Amount::Integer(integer), look, unit: "", fraction: "" })
+}
+
+/// What one look at a text shows. Most fields of a file need no second one.
+enum Shape<'a> {
+    /// Such as `-12.50`, with so few digits that a float keeps them.
+    Short {
+        fraction: &'a str,
+    },
+    NoNumber,
+    Unclear,
+}
+
+impl Shape<'_> {
+    #[inline]
+    fn of(text: &str) -> Shape<'_> {
+        let unsigned = text.strip_prefix('-').unwrap_or(text);
+        let digits = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+        match &unsigned.as_bytes()[digits..] {
+            [b'.', fraction @ ..] if digits > 0 && !fraction.is_empty() => {
+                let is_short = unsigned.len() <= f64::DIGITS as usize
+                    && fraction.iter().all(u8::is_ascii_digit)
+                    && !has_leading_zeros(unsigned);
+                let fraction = &unsigned[digits + 1..];
+                if is_short { Shape::Short { fraction } } else { Shape::Unclear }
+            }
+            // A date or a time.
+            [b'-' | b'/' | b':', b'0'..=b'9', ..] if digits > 0 => Shape::NoNumber,
+            // No unit has four letters, and only `Infinity` is a number.
+            [a, b, c, d, ..] if [a, b, c, d].iter().all(|it| it.is_ascii_alphabetic()) => {
+                if unsigned == "Infinity" {
+                    Shape::Unclear
+                } else {
+                    Shape::NoNumber
+                }
+            }
+            _ => Shape::Unclear,
+        }
+    }
 }
 
 fn has_leading_zeros(digits: &str) -> bool {
@@ -273,9 +322,39 @@ pub(crate) fn is_shortened(text: &str) -> bool {
 
 /// Returns the shortest text that reads as this float. As in SQLite, infinity is a huge number.
 pub(crate) fn float_text(value: f64) -> String {
-    match format!("{value:?}") {
+    match crate::output::float::shortest(value) {
         text if value.is_infinite() => text.replace("inf", "9.0e999"),
         text if !text.contains('.') => text.replace('e', ".0e"),
         text => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_look_changes_no_reading() {
+        let parts = "|-|+|0|7|00|12|250|123456789012|.|,|/|:|e|E| |(|)|item|Infinity|EUR|kWh|%|−";
+        let parts: Vec<&str> = parts.split('|').collect();
+        let extend = |texts: Vec<String>| -> Vec<String> {
+            texts
+                .iter()
+                .flat_map(|text| parts.iter().map(move |it| format!("{text}{it}")))
+                .collect()
+        };
+        let mut numbers = 0;
+        for text in (0..4).fold(vec![String::new()], |texts, _| extend(texts)) {
+            if text.parse::<i64>().is_ok() || matches!(Shape::of(&text), Shape::Unclear) {
+                continue;
+            }
+            for decimal in [Decimal::Point, Decimal::Comma] {
+                let read = parse(&text, decimal);
+                assert_eq!(read, parse_formatted(&text, decimal), "{text:?}");
+                numbers += usize::from(read.is_some());
+            }
+        }
+        assert!(numbers > 100, "{numbers}");
+        assert!(UNITS.iter().all(|unit| unit.chars().count() < 4));
     }
 }
