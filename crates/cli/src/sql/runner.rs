@@ -232,6 +232,11 @@ impl Shell {
             self.has_uncommitted |= self.session.in_transaction() && step.may_write();
             let result = self.redirected(&step, steps).await;
             self.has_uncommitted &= self.session.in_transaction();
+            if self.ends_with_script {
+                // Results must show before a later error or a long statement. If this fails, they
+                // stay in the buffer, and so a later write fails too.
+                let _ = self.output.flush();
+            }
             self.settle(result)?;
             if self.timer {
                 let time = format!("Run time: {:.3} s", began.elapsed().as_secs_f64());

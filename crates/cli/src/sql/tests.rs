@@ -35,7 +35,7 @@ struct State {
     arrivals: AtomicUsize,
     /// Without this, the server refuses Hello, as dqlite does.
     is_quire: AtomicBool,
-    /// What happens to each of the next queries.
+    /// What happens to each of the next reads.
     faults: Mutex<VecDeque<Option<Fault>>>,
 }
 
@@ -93,7 +93,10 @@ fn answer(sqlite: &Connection, name: &str, state: &State, frame: &Frame) -> Opti
         Request::Hello { .. } if state.is_quire.load(Ordering::SeqCst) => {
             Ok(Response::HelloOk { version: 1, node: 1, cluster: None })
         }
-        Request::QuerySql { .. } if let Some(fault) = state.faults.lock().pop_front().flatten() => {
+        Request::QuerySql { sql, .. }
+            if quire_base::sql::is_read_only(sql.as_str().unwrap())
+                && let Some(fault) = state.faults.lock().pop_front().flatten() =>
+        {
             match fault {
                 Fault::Close => return None,
                 Fault::NotLeader => Ok(Response::failure(code::NOT_LEADER, code::NOT_LEADER_TEXT)),
@@ -203,15 +206,15 @@ impl Server {
             sql: None,
         };
         let out = self.dir.path().join("out");
-        let mut shell = Shell::new(args, Box::new(std::fs::File::create(&out).unwrap())).unwrap();
+        let file = std::io::BufWriter::new(std::fs::File::create(&out).unwrap());
+        let mut shell = Shell::new(args, Box::new(file)).unwrap();
         let error = match shell.whole_script(text).await {
             Ok(()) | Err(ScriptEnd::Quit | ScriptEnd::Closed) => None,
             Err(ScriptEnd::Refused(message)) => Some((0, message)),
             Err(ScriptEnd::Failed { line, message }) => Some((line, message)),
             Err(ScriptEnd::Io(error)) => panic!("{error}"),
         };
-        shell.output.flush().unwrap();
-        drop(shell);
+        // The shell is not closed, so each step must have written its own results.
         (std::fs::read_to_string(out).unwrap(), error)
     }
 
