@@ -139,10 +139,11 @@ for await (const line of createInterface({ input: process.stdin })) {
   const plainDriver = isPostgres ? pgDriver : libsqlDriver;
   const driver = USES_DRIZZLE ? await drizzleDriver(client, isPostgres) : plainDriver(client, request.sql);
 
-  const began = performance.now();
+  const began = performance.eventLoopUtilization();
   const rows = await run(driver, request);
-  const seconds = (performance.now() - began) / 1000;
+  const { active, idle } = performance.eventLoopUtilization(began);
+  const times = { seconds: (active + idle) / 1000, client_seconds: active / 1000 };
 
   await (isPostgres ? client.end() : client.close());
-  process.stdout.write(`${JSON.stringify({ seconds, rows: rows.map(Object.values) })}\n`);
+  process.stdout.write(`${JSON.stringify({ ...times, rows: rows.map(Object.values) })}\n`);
 }

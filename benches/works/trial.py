@@ -28,6 +28,8 @@ class Trial:
     directory: Path
     cleanup: contextlib.ExitStack
     seconds: float | None = None
+    # The processor time of the client within those seconds, if it is no command.
+    client_seconds: float | None = None
     # The peak of a timed command.
     memory_mib: float | None = None
 
@@ -65,10 +67,11 @@ class Trial:
         # The timed code pays for collecting its own objects, but not for the results of other trials.
         gc.collect()
         gc.freeze()
-        began = time.perf_counter()
+        began, client_began = time.perf_counter(), time.process_time()
         yield
         if is_timed:
             self.seconds = time.perf_counter() - began
+            self.client_seconds = time.process_time() - client_began
 
     def run(
         self, database: Database, quire: list[str], postgres: list[str], file: list[str], is_timed: bool = True
@@ -88,6 +91,7 @@ class Trial:
         if done.returncode != 0:
             raise RuntimeError(f"{Path(command[0]).name} has failed: {done.stderr}")
         if is_timed:
+            self.client_seconds = None
             self.memory_mib = int(done.stderr.split()[-1]) / 1024
         return output.read_text()
 

@@ -2,7 +2,7 @@
 
 A worker reads requests, each a line of JSON with `work`, `url`, `sql`, `keys` and `items`. It
 connects, does the work, and answers with a line that has `seconds` and the `rows` that it has read.
-It exits after an error.
+It may add `client_seconds`, the time in which it did not wait. It exits after an error.
 
     fetch    runs `sql`, and keeps all rows
     read     runs `sql` for each key
@@ -61,7 +61,7 @@ class Worker:
             raise
 
         answer = json.loads(line)
-        trial.seconds = answer["seconds"]
+        trial.seconds, trial.client_seconds = answer["seconds"], answer.get("client_seconds")
         return list(answer["rows"])
 
     def fetch(self, trial: Trial) -> Rows:

@@ -248,34 +248,25 @@ impl Statement {
 
     /// Returns a value, or `None` if SQLite had no memory for it.
     fn value(&self, at: c_int) -> Option<ValueRef<'_>> {
-        // SAFETY: `at` is below the column count, and there is a row. Text and blob are read before
-        // their length, as SQLite demands. They are valid until the next step.
+        // SAFETY: `at` is below the column count, and there is a row. The connection has no mutex,
+        // so its values need no protection. Text and blob are read before their length, as SQLite
+        // demands. They are valid until the next step.
         unsafe {
-            let bytes = |start: *const u8| match start.is_null() {
-                // SQLite returns null when it is out of memory, and also for an empty blob.
-                true => (!self.lacks_memory()).then_some(&[][..]),
-                false => {
-                    let len = usize::try_from(ffi::sqlite3_column_bytes(self.0, at)).unwrap_or(0);
-                    Some(std::slice::from_raw_parts(start, len))
-                }
+            let value = ffi::sqlite3_column_value(self.0, at);
+            let bytes = |start: *const u8| {
+                let len = usize::try_from(ffi::sqlite3_value_bytes(value)).unwrap_or(0);
+                (!start.is_null()).then(|| std::slice::from_raw_parts(start, len))
             };
-            Some(match ffi::sqlite3_column_type(self.0, at) {
-                ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_column_int64(self.0, at)),
-                ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_column_double(self.0, at)),
-                ffi::SQLITE_TEXT => ValueRef::Text(bytes(ffi::sqlite3_column_text(self.0, at))?),
-                ffi::SQLITE_BLOB => {
-                    ValueRef::Blob(bytes(ffi::sqlite3_column_blob(self.0, at).cast())?)
-                }
+            // SQLite returns null when it is out of memory, and also for an empty blob.
+            Some(match ffi::sqlite3_value_type(value) {
+                ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),
+                ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_value_double(value)),
+                ffi::SQLITE_TEXT => ValueRef::Text(bytes(ffi::sqlite3_value_text(value))?),
+                ffi::SQLITE_BLOB if ffi::sqlite3_value_bytes(value) == 0 => ValueRef::Blob(&[]),
+                ffi::SQLITE_BLOB => ValueRef::Blob(bytes(ffi::sqlite3_value_blob(value).cast())?),
                 _ => ValueRef::Null,
             })
         }
-    }
-
-    /// True when the last call failed because memory was short.
-    fn lacks_memory(&self) -> bool {
-        // SAFETY: the statement is open, and so is its connection.
-        let code = unsafe { ffi::sqlite3_errcode(ffi::sqlite3_db_handle(self.0)) };
-        code & 0xff == ffi::SQLITE_NOMEM
     }
 }
 

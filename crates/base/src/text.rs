@@ -68,16 +68,19 @@ pub fn is_invisible(c: char) -> bool {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Line {
     ends: u64,
-    is_after_cr: bool,
+    last_byte: u8,
 }
 
 impl Line {
     #[inline]
     pub fn pass(&mut self, bytes: &[u8]) {
-        for &byte in bytes {
-            self.ends += u64::from((byte == b'\r') | (byte == b'\n') & !self.is_after_cr);
-            self.is_after_cr = byte == b'\r';
-        }
+        let [first, rest @ ..] = bytes else { return };
+        // Without a branch, many bytes are compared at once.
+        let ends_line =
+            |before: u8, byte: u8| u64::from((byte == b'\r') | (byte == b'\n') & (before != b'\r'));
+        self.ends += ends_line(self.last_byte, *first);
+        self.ends += bytes.iter().zip(rest).map(|(a, b)| ends_line(*a, *b)).sum::<u64>();
+        self.last_byte = *rest.last().unwrap_or(first);
     }
 
     pub fn number(self) -> u64 {

@@ -18,7 +18,7 @@ macro_rules! statement_methods {
             params: impl $crate::IntoParams,
         ) -> Result<$crate::ExecResult, $crate::DriverError> {
             let (params, count) = $self.encode($text, params)?;
-            $self.run_execute($($sql,)? params).await.map_err(|error| count.explain(error))
+            $self.run_execute($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
 
         /// Runs one statement and collects its rows.
@@ -28,7 +28,7 @@ macro_rules! statement_methods {
             params: impl $crate::IntoParams,
         ) -> Result<$crate::Rows, $crate::DriverError> {
             let (params, count) = $self.encode($text, params)?;
-            $self.run_query($($sql,)? params).await.map_err(|error| count.explain(error))
+            $self.run_query($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
 
         /// Runs one statement and returns its only row.
@@ -91,7 +91,7 @@ macro_rules! statement_methods {
             params: impl $crate::IntoParams,
         ) -> Result<$crate::RowStream<$stream>, $crate::DriverError> {
             let (params, count) = $self.encode($text, params)?;
-            $self.run_stream($($sql,)? params).await.map_err(|error| count.explain(error))
+            $self.run_stream($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
     };
 }

@@ -95,6 +95,8 @@ pub struct Database {
     pub(crate) keys_off: Mutex<Option<(u64, CachedRows)>>,
     /// The level for clients that name none, and the version of `_quire` that it was read from.
     pub(crate) read_level: Mutex<Option<(u64, ReadLevel)>>,
+    /// The end of a table of remembered requests, after that table and the version that was read.
+    pub(crate) requests_end: Mutex<Option<((&'static str, u64), i64)>>,
 }
 
 pub(crate) type CachedRows = Arc<[Vec<Value>]>;
@@ -195,6 +197,7 @@ impl Database {
             watched: Mutex::default(),
             keys_off: Mutex::default(),
             read_level: Mutex::default(),
+            requests_end: Mutex::default(),
         })
     }
 

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use hyper::http::StatusCode;
 
+use crate::member::{Failure, Session};
 use crate::server::admin::tables;
 use crate::server::client::Once;
 use crate::sqlite::{AllRows, Cancel, Request, Retention, Value};
@@ -146,15 +147,32 @@ pub(super) async fn position(
     retention: Retention,
 ) -> Option<Position> {
     let mut session = tables::reader(call.member(), name)?;
+    let offset = end_of(&mut session, retention.table_name()).await;
+    // An earlier position is always safe.
+    Some(Position::new(call, session.database_id(), 0, offset.unwrap_or(0)))
+}
+
+/// Reads the end of a table of requests, once for each version of the database.
+async fn end_of(session: &mut Session, table: &'static str) -> Option<i64> {
+    let database = session.database().clone();
+    // The version is taken first, so the row is at least as new.
+    let read_from = (table, database.store().applied().version);
+    if let Some((_, end)) = database.requests_end.lock().filter(|(of, _)| *of == read_from) {
+        return Some(end);
+    }
+
     let overhead = vec![Value::Integer(limits::REQUEST_OVERHEAD_BYTES.cast_signed())];
-    let table = retention.table_name();
-    let end =
+    let find =
         format!("SELECT position + ? + length(result) FROM {table} ORDER BY position DESC LIMIT 1");
-    let rows = session.query(&end, overhead, &Cancel::default(), AllRows::default()).await;
-    // The table does not exist before the first key. An earlier position is always safe.
-    let offset = match rows.map(|rows| rows.into_sink().0.concat()).as_deref() {
-        Ok([Value::Integer(end)]) => *end,
-        _ => 0,
+    let end = match session.query(&find, overhead, &Cancel::default(), AllRows::default()).await {
+        Ok(rows) => match rows.into_sink().0.concat()[..] {
+            [Value::Integer(end)] => end,
+            _ => 0,
+        },
+        // The table does not exist before the first key.
+        Err(Failure::Sql(error)) if error.is_no_table() => 0,
+        Err(_) => return None,
     };
-    Some(Position::new(call, session.database_id(), 0, offset))
+    *database.requests_end.lock() = Some((read_from, end));
+    Some(end)
 }

@@ -55,6 +55,16 @@ class DatabaseIntrospection(introspection.DatabaseIntrospection):  # type: ignor
         tables = super().get_table_list(cursor)
         return [table for table in tables if not table.name.startswith("_quire_")]
 
+    # Django spends most of a reflection on parsing definitions. Without its keywords, it would find nothing.
+
+    def _get_column_collations(self, cursor: Any, table_name: str) -> Any:
+        cursor.execute("SELECT 1 FROM sqlite_master WHERE name = %s AND instr(sql, 'COLLATE')", [table_name])
+        return super()._get_column_collations(cursor, table_name) if cursor.fetchone() else {}
+
+    def _parse_table_constraints(self, sql: str, columns: set[str]) -> Any:
+        has_keyword = "UNIQUE" in sql.upper() or "CHECK" in sql.upper()
+        return super()._parse_table_constraints(sql, columns) if has_keyword else {}
+
 
 class DatabaseWrapper(base.DatabaseWrapper):  # type: ignore[misc]
     display_name = "Quire"

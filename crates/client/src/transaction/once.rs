@@ -72,7 +72,7 @@ impl Database {
         let op = Op::Exec(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
         let answer = self.client().inner.run(call, &op).await;
-        let (_lent, response) = answer.map_err(|error| count.explain(error))?;
+        let (_lent, response) = answer.map_err(|error| count.explain(sql, error))?;
         ExecResult::from_response(&response)
     }
 
@@ -87,7 +87,7 @@ impl Database {
         let (params, count) = self.encode(sql, params)?;
         let op = Op::Query(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
-        self.client().inner.collect(call, &op).await.map_err(|error| count.explain(error))
+        self.client().inner.collect(call, &op).await.map_err(|error| count.explain(sql, error))
     }
 
     /// Begins a transaction, unless one with this id was committed before.

@@ -7,14 +7,17 @@
 use bytes::{BufMut as _, BytesMut};
 
 use super::error::WireError;
-use super::field::{find_nul, len_u64, put_blob, put_text};
-use super::frame;
-use super::response::kind;
-use super::rows::{RowsDecoder, Step};
+use super::field::{len_u64, put_blob};
+use super::rows::RowsDecoder;
+use super::value::TEXT;
 use crate::types::value::ValueRef;
 
+/// The rows of an unfinished message.
+#[derive(Clone, Debug)]
+pub(super) struct Columns(Vec<Column>);
+
 /// The parts of one column, in the order in which they are sent.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 struct Column {
     codes: Vec<u8>,
     integers: Vec<u8>,
@@ -28,11 +31,12 @@ struct Column {
 
 impl Column {
     fn push(&mut self, value: ValueRef<'_>) {
-        self.codes.push(value.code());
+        let code = value.code();
+        self.codes.push(code);
         match value {
             ValueRef::Integer(integer) => self.integers.put_i64_le(integer),
             ValueRef::Float(float) => self.floats.put_f64_le(float),
-            ValueRef::Text(text) if find_nul(text).is_none() => {
+            ValueRef::Text(text) if code == TEXT => {
                 self.texts.put_slice(text);
                 self.texts.push(0);
             }
@@ -45,44 +49,45 @@ impl Column {
     }
 }
 
-/// Appends the Columns message for the body of a Rows message.
-pub(super) fn put(out: &mut BytesMut, body: &[u8]) -> Result<(), WireError> {
-    let mut decoder = RowsDecoder::new(body)?;
-    let mut columns = vec![Column::default(); decoder.names().len()];
-    let mut row = Vec::new();
-    let mut rows = 0;
-    let end = loop {
-        if let Step::End(end) = decoder.next_row(&mut row)? {
-            break end;
+impl Columns {
+    /// Takes over the first `count` rows from the body of a Rows message.
+    pub(super) fn of(body: &[u8], count: usize) -> Result<Columns, WireError> {
+        let mut decoder = RowsDecoder::new(body)?;
+        let mut columns = Columns(vec![Column::default(); decoder.names().len()]);
+        let mut row = Vec::new();
+        for _ in 0..count {
+            decoder.next_row(&mut row)?;
+            columns.push(&row);
         }
-        for (column, value) in columns.iter_mut().zip(&row) {
+        Ok(columns)
+    }
+
+    pub(super) fn push(&mut self, row: &[ValueRef<'_>]) {
+        for (column, value) in self.0.iter_mut().zip(row) {
             column.push(value.stored());
         }
-        rows += 1;
-    };
-
-    let start = frame::open(out);
-    out.put_u64_le(len_u64(columns.len()));
-    for name in decoder.names() {
-        put_text(out, name);
     }
-    out.put_u64_le(rows);
-    for Column { codes, integers, floats, texts, lengths, bytes } in columns {
-        for part in [codes, integers, floats, texts, lengths, bytes] {
-            put_blob(out, &part);
+
+    /// Appends what stands between the names and the marker.
+    pub(super) fn put(self, out: &mut BytesMut) {
+        out.put_u64_le(len_u64(self.0.first().map_or(0, |column| column.codes.len())));
+        for Column { codes, integers, floats, texts, lengths, bytes } in self.0 {
+            for part in [codes, integers, floats, texts, lengths, bytes] {
+                put_blob(out, &part);
+            }
         }
     }
-    out.put_u64_le(end.marker());
-    frame::close(out, start, kind::COLUMNS, 0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::field::Fields;
+    use super::super::frame::Frame;
+    use super::super::response::kind;
     use super::super::{End, FrameDecoder, RowsEncoder};
     use super::*;
 
-    fn message_of(rows: &[ValueRef<'_>]) -> frame::Frame {
+    fn messages_of(rows: &[ValueRef<'_>]) -> Vec<Frame> {
         let mut encoder = RowsEncoder::new([&b"v"[..]]);
         encoder.allow_columns();
         let mut out = BytesMut::new();
@@ -94,9 +99,13 @@ mod tests {
 
         let mut frames = FrameDecoder::new(1 << 20);
         frames.push(&out);
-        let frame = frames.next_frame().unwrap().unwrap();
+        let messages = std::iter::from_fn(|| frames.next_frame().unwrap()).collect();
         assert_eq!(frames.buffered_bytes(), 0);
-        frame
+        messages
+    }
+
+    fn kinds_of(rows: &[ValueRef<'_>]) -> Vec<u8> {
+        messages_of(rows).iter().map(|message| message.header.kind).collect()
     }
 
     #[test]
@@ -105,7 +114,7 @@ mod tests {
         let mut values = vec![Integer(-1), Float(0.5), Text(b"a"), Blob(b"bc"), Text(b"d\0")];
         values.extend([Boolean(true), Iso8601(b"e"), Text(b"")]);
         values.extend([Null; 8]);
-        let frame = message_of(&values);
+        let frame = messages_of(&values).remove(0);
         assert_eq!(frame.header.kind, kind::COLUMNS);
 
         let mut fields = Fields::new(&frame.body);
@@ -127,8 +136,12 @@ mod tests {
 
     #[test]
     fn few_rows_and_large_values_stay_rows() {
-        assert_eq!(message_of(&[ValueRef::Null; 15]).header.kind, kind::ROWS);
-        let large = [ValueRef::Blob(&[0; 20_000]); 16];
-        assert_eq!(message_of(&large).header.kind, kind::ROWS);
+        assert_eq!(kinds_of(&[ValueRef::Null; 15]), [kind::ROWS]);
+        assert_eq!(kinds_of(&[ValueRef::Blob(&[0; 20_000]); 16]), [kind::ROWS]);
+
+        let mut values = vec![ValueRef::Null; 20];
+        values.push(ValueRef::Blob(&[0; 100_000]));
+        assert_eq!(kinds_of(&values), [kind::COLUMNS, kind::ROWS]);
+        assert_eq!(End::of(&messages_of(&values)[0].body), Ok(End::Part));
     }
 }

@@ -106,9 +106,15 @@ pub(crate) fn len_u64(len: usize) -> u64 {
 /// Appends a text, a NUL and padding. A text has no length field, so it cannot contain a NUL. Like
 /// dqlite, this function cuts `text` at its first NUL.
 pub(super) fn put_text(out: &mut BytesMut, text: &[u8]) {
-    let text = find_nul(text).and_then(|at| text.get(..at)).unwrap_or(text);
+    put_text_without_nul(out, find_nul(text).and_then(|at| text.get(..at)).unwrap_or(text));
+}
+
+#[inline]
+pub(super) fn put_text_without_nul(out: &mut BytesMut, text: &[u8]) {
     out.put_slice(text);
-    out.put_bytes(0, WORD - text.len() % WORD);
+    // Writing a whole word is quicker than a call of `memset`.
+    out.put_u64_le(0);
+    out.truncate(out.len() - text.len() % WORD);
 }
 
 pub(super) fn put_blob(out: &mut BytesMut, blob: &[u8]) {

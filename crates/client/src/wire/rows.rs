@@ -13,10 +13,11 @@
 
 use bytes::{BufMut, BytesMut};
 
+use super::columns::Columns;
 use super::error::WireError;
 use super::field::{Fields, WORD, len_u64, padding, put_text};
 use super::response::kind;
-use super::{Header, columns, frame};
+use super::{Header, frame};
 use crate::types::value::ValueRef;
 
 /// Marker of the last message.
@@ -72,6 +73,10 @@ pub struct RowsEncoder {
     start: usize,
     rows: usize,
     takes_columns: bool,
+    /// The rows, once the message has so many that it becomes a message Columns.
+    by_column: Option<Columns>,
+    /// Upper bound of the size of those rows.
+    by_column_bytes: usize,
 }
 
 impl RowsEncoder {
@@ -103,6 +108,8 @@ impl RowsEncoder {
             start: 0,
             rows: 0,
             takes_columns: false,
+            by_column: None,
+            by_column_bytes: 0,
         }
     }
 
@@ -134,6 +141,7 @@ impl RowsEncoder {
     pub fn begin(&mut self, out: &mut BytesMut) {
         self.start = frame::open(out);
         self.rows = 0;
+        self.by_column = None;
         out.put_slice(&self.head);
     }
 
@@ -147,7 +155,6 @@ impl RowsEncoder {
         if values.len() != self.columns || self.columns == 0 {
             return Err(WireError::Malformed("number of values in a row"));
         }
-        let begin = out.len();
         let codes = values.len().div_ceil(2);
         let room = values
             .iter()
@@ -159,19 +166,34 @@ impl RowsEncoder {
             let (bytes, bytes_max) = (len_u64(bytes), len_u64(self.message_bytes_max));
             return Err(WireError::TooLong { bytes, bytes_max });
         }
-        out.reserve(room);
-        for pair in values.chunks(2) {
-            let code = |value: Option<&ValueRef<'_>>| value.map_or(0, |value| value.code());
-            out.put_u8(code(pair.first()) | code(pair.get(1)) << 4);
+        // A large value is not worth another copy.
+        if self.by_column.is_some() && room > self.batch_bytes {
+            self.finish(out, End::Part)?;
+            self.begin(out);
         }
-        out.put_bytes(0, padding(codes));
-        for value in values {
-            value.put(out);
-        }
-        debug_assert!(out.len() - begin <= room);
+
         self.rows += 1;
-        let full = out.len().saturating_sub(self.start) >= self.batch_bytes;
-        Ok(if full { Batch::Full } else { Batch::More })
+        if let Some(columns) = &mut self.by_column {
+            columns.push(values);
+            self.by_column_bytes += room;
+            return Ok(self.state_at(self.by_column_bytes));
+        }
+
+        out.reserve(room);
+        put_row(out, values);
+        let bytes = out.len().saturating_sub(self.start);
+        if self.takes_columns && self.rows == COLUMNS_ROWS_MIN && bytes <= 2 * self.batch_bytes {
+            let body_start = self.start + Header::BYTES;
+            let body = out.get(body_start..).unwrap_or_default();
+            self.by_column = Some(Columns::of(body, self.rows)?);
+            self.by_column_bytes = bytes;
+            out.truncate(body_start + self.head.len());
+        }
+        Ok(self.state_at(bytes))
+    }
+
+    fn state_at(&self, bytes: usize) -> Batch {
+        if bytes >= self.batch_bytes { Batch::Full } else { Batch::More }
     }
 
     /// Ends the message. [`End::Part`] needs at least one row in the message.
@@ -179,21 +201,33 @@ impl RowsEncoder {
         if end == End::Part && self.rows == 0 {
             return Err(WireError::Malformed("part without rows"));
         }
-        out.put_u64_le(end.marker());
-        // A large value is not worth two more copies.
-        let is_small = out.len().saturating_sub(self.start) <= 2 * self.batch_bytes;
-        if self.takes_columns && self.rows >= COLUMNS_ROWS_MIN && is_small {
-            let body = out.get(self.start + Header::BYTES..).unwrap_or_default().to_vec();
-            out.truncate(self.start);
-            return columns::put(out, &body);
+        let mut kind = kind::ROWS;
+        if let Some(columns) = self.by_column.take() {
+            columns.put(out);
+            kind = kind::COLUMNS;
         }
-        frame::close(out, self.start, kind::ROWS, 0)
+        out.put_u64_le(end.marker());
+        frame::close(out, self.start, kind, 0)
     }
 
     /// Removes the unfinished message.
     pub fn abandon(&mut self, out: &mut BytesMut) {
         out.truncate(self.start);
         self.rows = 0;
+        self.by_column = None;
+    }
+}
+
+fn put_row(out: &mut BytesMut, values: &[ValueRef<'_>]) {
+    let codes_at = out.len();
+    for _ in 0..values.len().div_ceil(2 * WORD) {
+        out.put_u64_le(0);
+    }
+    for (at, value) in values.iter().enumerate() {
+        let code = value.put(out);
+        if let Some(pair) = out.get_mut(codes_at + at / 2) {
+            *pair |= code << (at % 2 * 4);
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::code;
 use super::error::{Answer, WireError};
-use super::field::{Fields, WORD, find_nul, len_u64, padding, put_blob, put_text};
+use super::field::{Fields, WORD, find_nul, len_u64, padding, put_blob, put_text_without_nul};
 use quire_base::Fate;
 
 pub use crate::types::value::{Text, Value, ValueRef};
@@ -56,19 +56,23 @@ impl<'a> ValueRef<'a> {
         }
     }
 
-    /// Appends the value without its type code.
-    pub(super) fn put(self, out: &mut BytesMut) {
+    /// Appends the value, and returns its type code.
+    #[inline]
+    pub(super) fn put(self, out: &mut BytesMut) -> u8 {
+        let code = self.code();
         match self {
             ValueRef::Integer(value) | ValueRef::UnixTime(value) => out.put_i64_le(value),
             ValueRef::Float(value) => out.put_f64_le(value),
-            ValueRef::Text(text) | ValueRef::Iso8601(text) if find_nul(text).is_some() => {
-                put_blob(out, text);
+            ValueRef::Text(text) | ValueRef::Iso8601(text) if code != TEXT_WITH_NUL => {
+                put_text_without_nul(out, text);
             }
-            ValueRef::Text(text) | ValueRef::Iso8601(text) => put_text(out, text),
-            ValueRef::Blob(blob) => put_blob(out, blob),
+            ValueRef::Text(bytes) | ValueRef::Iso8601(bytes) | ValueRef::Blob(bytes) => {
+                put_blob(out, bytes);
+            }
             ValueRef::Null => out.put_u64_le(0),
             ValueRef::Boolean(value) => out.put_u64_le(u64::from(value)),
         }
+        code
     }
 
     /// Returns an upper bound of the bytes that [`ValueRef::put`] appends.
@@ -202,8 +206,7 @@ impl Params {
                 ValueRef::UnixTime(seconds) => ValueRef::Integer(seconds),
                 value => value,
             };
-            codes.put_u8(value.code());
-            value.put(&mut bytes);
+            codes.put_u8(value.put(&mut bytes));
         }
         let wide = codes.len() > Params::NARROW_MAX;
         Params { wide, codes: codes.freeze(), values: bytes.freeze() }

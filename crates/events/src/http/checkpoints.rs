@@ -176,7 +176,7 @@ impl Place {
             }
             (None, None) => Position::unmarked(position),
         };
-        let state = json::bytes_field("state", state.as_deref().unwrap_or(b"null"), true);
+        let state = json::bytes_field("state", state.as_deref().unwrap_or(b"null"));
         Ok(format!(r#"{{"position":"{position}",{state}}}"#))
     }
 

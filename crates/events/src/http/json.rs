@@ -3,12 +3,14 @@
 //! *Invariant*: no text that this module writes has a line break. A line break would split a
 //! server-sent event.
 
+use std::borrow::Cow;
+use std::fmt::Display;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::value::RawValue;
 
 use super::refusal::Refusal;
@@ -78,20 +80,18 @@ pub(super) fn to_text(answer: &impl Serialize) -> String {
     serde_json::to_string(answer).unwrap_or_default()
 }
 
-/// Returns `text` as a JSON string.
-fn quote(text: &str) -> String {
-    serde_json::to_string(text).unwrap_or_default()
-}
-
 /// Returns `bytes` without line breaks, if they are JSON. No string in JSON has a raw line break.
-fn one_line(bytes: &[u8]) -> Option<String> {
+fn one_line(bytes: &[u8]) -> Option<Cow<'_, RawValue>> {
     let json = serde_json::from_slice::<&RawValue>(bytes).ok()?;
-    Some(json.get().replace(['\n', '\r'], ""))
+    if !bytes.contains(&b'\n') && !bytes.contains(&b'\r') {
+        return Some(Cow::Borrowed(json));
+    }
+    RawValue::from_string(json.get().replace(['\n', '\r'], "")).ok().map(Cow::Owned)
 }
 
 /// Returns the field `NAME` with `bytes` as JSON, or else the field `NAME_base64`.
-pub(super) fn bytes_field(name: &str, bytes: &[u8], may_be_json: bool) -> String {
-    match may_be_json.then_some(bytes).and_then(one_line) {
+pub(super) fn bytes_field(name: &str, bytes: &[u8]) -> String {
+    match one_line(bytes) {
         Some(json) => format!(r#""{name}":{json}"#),
         None => format!(r#""{name}_base64":"{}""#, STANDARD.encode(bytes)),
     }
@@ -101,28 +101,66 @@ pub(super) fn from_base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-fn number_or_null(number: Option<u64>) -> String {
-    number.map_or_else(|| "null".to_owned(), |number| number.to_string())
+#[derive(Serialize)]
+pub(super) struct EventJson<'a> {
+    #[serde(serialize_with = "as_text")]
+    position: Position,
+    id: Option<&'a str>,
+    #[serde(rename = "type")]
+    kind: &'a str,
+    source: Option<SourceJson<'a>>,
+    tags: &'a [String],
+    #[serde(serialize_with = "as_text")]
+    time: humantime::Rfc3339Timestamp,
+    media_type: &'a str,
+    meta: Meta<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<Cow<'a, RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_base64: Option<String>,
 }
 
-/// Returns an event as one line of JSON. Metadata that is not JSON becomes a string.
+#[derive(Serialize)]
+struct SourceJson<'a> {
+    #[serde(rename = "type")]
+    kind: &'a str,
+    id: &'a str,
+    version: Option<u64>,
+}
+
+/// Metadata that is not JSON becomes a string.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Meta<'a> {
+    Json(Cow<'a, RawValue>),
+    Text(&'a str),
+}
+
+fn as_text<S: Serializer>(value: &impl Display, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(value)
+}
+
+impl<'a> EventJson<'a> {
+    pub(super) fn of(event: &'a Event) -> EventJson<'a> {
+        let source = event.source.as_ref();
+        let time = event.created_at.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
+        let data = is_json_type(&event.media_type).then(|| one_line(&event.payload)).flatten();
+        EventJson {
+            position: Position::of(event),
+            id: event.id.as_deref(),
+            kind: &event.kind,
+            source: source.map(|it| SourceJson { kind: &it.kind, id: &it.id, version: it.version }),
+            tags: &event.tags,
+            time: humantime::format_rfc3339_micros(time),
+            media_type: &event.media_type,
+            meta: one_line(event.meta.as_bytes()).map_or(Meta::Text(&event.meta), Meta::Json),
+            data_base64: data.is_none().then(|| STANDARD.encode(&event.payload)),
+            data,
+        }
+    }
+}
+
+/// Returns an event as one line of JSON.
 pub fn event_json(event: &Event) -> String {
-    let source = event.source.as_ref().map(|source| {
-        let (kind, id) = (quote(&source.kind), quote(&source.id));
-        format!(r#"{{"type":{kind},"id":{id},"version":{}}}"#, number_or_null(source.version))
-    });
-    let time = event.created_at.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
-    format!(
-        "{{\"position\":\"{}\",\"id\":{},\"type\":{},\"source\":{},\"tags\":{},\"time\":\"{}\",\
-         \"media_type\":{},\"meta\":{},{}}}",
-        Position::of(event),
-        event.id.as_deref().map(quote).as_deref().unwrap_or("null"),
-        quote(&event.kind),
-        source.as_deref().unwrap_or("null"),
-        serde_json::to_string(&event.tags).unwrap_or_default(),
-        humantime::format_rfc3339_micros(time),
-        quote(&event.media_type),
-        one_line(event.meta.as_bytes()).unwrap_or_else(|| quote(&event.meta)),
-        bytes_field("data", &event.payload, is_json_type(&event.media_type)),
-    )
+    to_text(&EventJson::of(event))
 }

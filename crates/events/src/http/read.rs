@@ -5,7 +5,9 @@
 
 use std::sync::Arc;
 
-use super::json::{self, event_json};
+use serde::Serialize;
+
+use super::json::{self, EventJson, event_json};
 use super::logs;
 use super::refusal::Refusal;
 use super::url::Options;
@@ -111,7 +113,7 @@ impl Read {
             let feed = logs::open_feed(db, self.kind, &self.log).await?;
             let page = feed.read_backward(self.start, &self.any_of, self.limit).await;
             let page = page.map_err(|error| self.refuse(error))?;
-            return Ok(page_json(page.events, page.next, page.head));
+            return Ok(page_json(&page.events, page.next, page.head));
         }
         let (feed, after) = self.open(db).await?;
         if self.known_dropped.is_some() {
@@ -119,7 +121,7 @@ impl Read {
         }
         let page = feed.read(after, &self.any_of, self.limit).await;
         let page = page.map_err(|error| self.refuse(error))?;
-        Ok(page_json(page.events, Some(page.next), page.head))
+        Ok(page_json(&page.events, Some(page.next), page.head))
     }
 
     pub(super) async fn follow(self, db: Arc<dyn Database>) -> Result<Follower, Refusal> {
@@ -135,14 +137,16 @@ impl Read {
     }
 }
 
-fn page_json(events: Vec<Event>, next: Option<Position>, head: u64) -> String {
-    let mut json = r#"{"events":["#.to_owned();
-    for (index, event) in events.into_iter().enumerate() {
-        json.extend((index > 0).then_some(','));
-        json += &event_json(&event);
+fn page_json(events: &[Event], next: Option<Position>, head: u64) -> String {
+    #[derive(Serialize)]
+    struct Page<'a> {
+        events: Vec<EventJson<'a>>,
+        next: Option<String>,
+        head: u64,
     }
-    let next = json::to_text(&next.map(|next| next.to_string()));
-    json + &format!(r#"],"next":{next},"head":{head}}}"#)
+
+    let events = events.iter().map(EventJson::of).collect();
+    json::to_text(&Page { events, next: next.map(|next| next.to_string()), head })
 }
 
 fn is_backward(options: Options<'_>) -> Result<bool, Refusal> {
@@ -197,7 +201,7 @@ impl Follower {
         }
         for event in page.events {
             self.sent = Position::of(&event);
-            text += &format!("id: {}\ndata: {}\n\n", self.sent, event_json(&event));
+            text.extend(["id: ", &self.sent.to_string(), "\ndata: ", &event_json(&event), "\n\n"]);
         }
         if page.next.number() > self.sent.number() {
             self.sent = page.next;

@@ -46,24 +46,30 @@ const NOTE_WORDS: &[&str] = &["generated", "exported", "printed"];
 
 /// Returns the words of a text such as `Account Total:` or `TOTAL (6)`.
 fn words(label: &str) -> impl DoubleEndedIterator<Item = &str> {
-    label.split(['(', ':']).next().unwrap_or(label).split_ascii_whitespace()
+    let end = label.bytes().position(|byte| matches!(byte, b'(' | b':')).unwrap_or(label.len());
+    label[..end].split_ascii_whitespace()
+}
+
+fn is_label(word: &str) -> bool {
+    // Most words of a table are ids and numbers.
+    !word.ends_with(|c: char| c.is_ascii_digit()) && is_any(word, LABELS)
 }
 
 /// True when a row says by its first fields or by its sums that it may have totals. `above` is the
 /// first field of the row before.
 pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
-    let is_label = |text: &&str| words(text).next_back().is_some_and(|word| is_any(word, LABELS));
+    let has_label = |text: &&str| words(text).next_back().is_some_and(is_label);
     // `Total Recall` needs more than its name.
-    let has_weak_label = row.has_long_sums() && words(fields[0]).any(|word| is_any(word, LABELS));
+    let has_weak_label = row.has_long_sums() && words(fields[0]).any(is_label);
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
     row.numbers > 0
-        && (fields.iter().any(is_label) || has_weak_label || replaces_date || row.has_only_sums())
+        && (fields.iter().any(has_label) || has_weak_label || replaces_date || row.has_only_sums())
 }
 
 fn is_word(text: &str) -> bool {
-    !text.trim().is_empty()
-        && !text.contains(char::is_numeric)
+    !text.contains(char::is_numeric)
+        && !text.trim().is_empty()
         && !is_gap(text.trim())
         && text != NULL
 }
@@ -261,7 +267,7 @@ impl Footer {
             && !file.options.accepts(remarks::TOTALS);
         // A number before the label is an id, which is easily the sum of the ids above it.
         let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
-        let has_label = label.iter().any(|word| is_any(word, LABELS));
+        let has_label = label.iter().any(|word| is_label(word));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
         if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());

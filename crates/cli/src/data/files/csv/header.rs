@@ -193,6 +193,7 @@ fn number_repeated(names: &mut [String], stays: impl Fn(usize) -> bool) {
 
 /// True when a field has the text of a header's field, in any letter case. Joined files repeat
 /// their header, with its byte order mark.
+#[inline]
 pub(super) fn repeats(field: &str, name: &str) -> bool {
     // Each row is compared with the header, and most differ at once.
     let initial = |text: &str| text.bytes().next().filter(u8::is_ascii_alphanumeric);

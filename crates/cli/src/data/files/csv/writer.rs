@@ -24,6 +24,8 @@ use crate::data::files::values::numbers::{self, Decimal, float_text};
 
 pub struct Writer {
     readers: Vec<Reader>,
+    /// The names of the columns, without a `'` at their start.
+    names: Vec<String>,
     separator: u8,
     /// Those of the import that reads the file.
     options: Options,
@@ -42,6 +44,7 @@ impl Writer {
         let options = Options { exact, ..Options::default() };
         Writer {
             readers: columns.iter().map(|it| Reader::new(it.clone(), &options)).collect(),
+            names: columns.iter().map(|it| it.name.trim_start_matches('\'').to_owned()).collect(),
             separator,
             options,
             fields: vec![(String::new(), false); columns.len()],
@@ -82,7 +85,11 @@ impl Writer {
             ValueRef::Text(bytes) => {
                 let guard = guard(bytes, &self.options);
                 self.guarded += guard.len() as u64;
-                text.extend([guard, &String::from_utf8_lossy(bytes)]);
+                let Ok(content) = str::from_utf8(bytes) else {
+                    self.fields[at] = cast(bytes);
+                    return;
+                };
+                text.extend([guard, content]);
                 *is_quoted = is_unusual(text, reader, &self.options);
 
                 let is_kept = || {
@@ -94,7 +101,7 @@ impl Writer {
                     reader.is_always_text(Field { text, notation }, &self.options)
                         && !holds_rows(text, self.separator, self.readers.len())
                 };
-                if str::from_utf8(bytes).is_err() || *is_quoted && !is_kept() {
+                if *is_quoted && !is_kept() {
                     self.fields[at] = cast(bytes);
                 }
                 return;
@@ -124,9 +131,8 @@ impl Writer {
     fn mark_as_data(&mut self, row: &[Value]) {
         let texts = || self.fields.iter().map(|(text, _)| text.as_str());
         let is_name = |text: &str| {
-            self.readers.iter().any(|it| {
-                repeats(text.trim_start_matches('\''), it.column.name.trim_start_matches('\''))
-            })
+            let text = text.trim_start_matches('\'');
+            self.names.iter().any(|name| repeats(text, name))
         };
         let is_like_header = texts().all(is_name);
         let is_alone = texts().skip(1).all(|text| text.trim().is_empty());
@@ -183,9 +189,14 @@ fn cast(bytes: &[u8]) -> (String, bool) {
 
 /// True when a text needs quotes: without them, a reader could take it for something else.
 pub(super) fn is_unusual(text: &str, reader: &Reader, options: &Options) -> bool {
-    let is_special = |byte: u8| matches!(byte, b'"' | b'\\') || byte.is_ascii_control();
+    let is_special = |byte: u8| {
+        !byte.is_ascii_alphanumeric()
+            && (SEPARATORS.contains(&byte)
+                || matches!(byte, b'"' | b'\\')
+                || byte.is_ascii_control())
+    };
     text.is_empty()
-        || text.bytes().any(|byte| SEPARATORS.contains(&byte) || is_special(byte))
+        || text.bytes().any(is_special)
         || field::has_single_quotes(text)
         || is_dashes(text)
         || text.trim() != text

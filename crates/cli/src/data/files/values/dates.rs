@@ -252,9 +252,10 @@ pub(crate) fn detect<'a>(
 ) -> impl Iterator<Item = &'static Form> {
     // Tests that are much quicker than a parser's error.
     let is_sized = (4..=DATE_BYTES_MAX).contains(&text.len());
-    let may_be_date = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
+    let has_digits = is_sized && text.bytes().filter(u8::is_ascii_digit).nth(2).is_some();
+    let separator = has_digits.then(|| text.chars().find(|c| !c.is_alphanumeric())).flatten();
+    let may_be_date = separator.is_some();
     let begins_with_digit = text.starts_with(|c: char| c.is_ascii_digit());
-    let separator = text.chars().find(|c| !c.is_alphanumeric());
     let mut words = text.split(|c: char| !c.is_ascii_alphabetic());
     let has_month =
         may_be_date && words.any(|it| it.get(..3).is_some_and(|it| is_any(it, &MONTHS)));
@@ -266,7 +267,7 @@ pub(crate) fn detect<'a>(
             && begins_with_name != begins_with_digit
             && (has_month || !form.text.contains('B'))
     };
-    let forms = DETECTED_FORMS.iter().take_while(move |_| may_be_date).filter(may_fit);
+    let forms = if may_be_date { &DETECTED_FORMS[..] } else { &[] }.iter().filter(may_fit);
     forms.filter(move |form| !is_version(form, text) && form.read(text, options).is_some())
 }
 
