@@ -75,7 +75,12 @@ class Django(unittest.TestCase):
         self.manage("makemigrations")
         self.manage("migrate")
         self.assertIn('"model": "shop.book"', self.manage("dumpdata", "shop"))
-        self.assertNotIn("_quire_", self.manage("inspectdb"))
+        table = "CREATE TABLE tag(name text COLLATE nocase, code text, constraint one unique (name, code))"
+        self.manage("shell", "-c", f"from django.db import connection; connection.cursor().execute('{table}')")
+        inspected = self.manage("inspectdb")
+        self.assertNotIn("_quire_", inspected)
+        self.assertIn("name = models.TextField(db_collation='nocase'", inspected)
+        self.assertIn("unique_together = (('name', 'code'),)", inspected)
 
         self.assertIn("Ran 2 tests", self.manage("test", "--parallel=2"))
         self.assertNotIn("test_django", nodes.manage("database", "list"))

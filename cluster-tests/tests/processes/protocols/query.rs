@@ -142,8 +142,9 @@ async fn a_key_runs_once_or_is_refused() -> Result<()> {
     }
     fill(0).await?.refuses(410, "KEY_FORGOTTEN")?;
     assert_eq!(send(&format!("{position}.c"), one).await?.status, 200);
-    let position =
-        http.send(line, "SELECT 1").await?.headers["quire-position"].to_str()?.to_owned();
+    let later = http.send(line, "SELECT 1").await?.headers["quire-position"].to_str()?.to_owned();
+    assert_ne!(later, position);
+    let position = later;
     let backup = http.send("GET /db/keys/backup", "").await?.body;
     ensure!(http.send_bytes("PUT /db/keys/backup?replace", backup).await?.status == 200);
     send(&format!("{position}.f"), one).await?.refuses(410, "KEY_FORGOTTEN")?;

@@ -132,6 +132,16 @@ async fn a_row_like_a_footer_comes_back() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_list_with_the_name_of_its_column_is_plain_csv() -> Result<()> {
+    const WORDS: &str = "CREATE TABLE t(word TEXT)";
+    let desk = Desk::new("words").await?;
+    desk.reset(&format!("{WORDS}; INSERT INTO t VALUES('word'),('tea'),('Word')")).await?;
+    let csv = run(&desk.cluster, &["export", desk.database, "--table=t"])?;
+    assert_eq!(csv, "word\r\n\"word\"\r\ntea\r\n\"Word\"\r\n");
+    desk.check(WORDS, "import --strict", csv, Ok(("'word' 'tea' 'Word'", ""))).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_file_named_json_is_one_json_value() -> Result<()> {
     let desk = Desk::new("one-array").await?;
     desk.reset(&format!("{T}; INSERT INTO t VALUES('tea', 1), ('salt', 'n/a')")).await?;

@@ -50,6 +50,7 @@ async fn a_missing_parameter_is_refused() -> Result<()> {
     let expected = "the SQL has 2 parameters, but the call gives 1: pass None for NULL";
     assert_eq!(shop.execute(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
     assert_eq!(shop.begin().await?.query(UPDATE, (1,)).await.unwrap_err().to_string(), expected);
+    assert_eq!(shop.query("SELECT ?2", (1,)).await.unwrap_err().to_string(), expected);
     let surplus = shop.execute(UPDATE, (1, 2, 3)).await.unwrap_err().to_string();
     assert_eq!(surplus, "bind parameters: the SQL has 2 parameters, but the call gives 3");
     assert_eq!(shop.query_as::<i64>("SELECT x FROM forgetful", ()).await?, [5]);

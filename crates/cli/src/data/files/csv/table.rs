@@ -255,8 +255,10 @@ impl CsvFile {
                 remarks.add(remarks::SKIPPED_LINE, line, &record.shown());
                 continue;
             }
-            let is_null_row = record.field(0) == (field::NULL, false);
-            if header_words > 0 && !is_null_row && self.has_names_of_header(&record) {
+            // In a list, quotes that its header lacks say that a word is a value.
+            let is_marked = record.field(0) == (field::NULL, false)
+                || first.width() == 1 && record.field(0).1 && !first.field(0).1;
+            if header_words > 0 && !is_marked && self.has_names_of_header(&record) {
                 if header_words > 1 {
                     self.check_order_of_header(&record)?;
                     footer.end_table(self, &mut remarks);

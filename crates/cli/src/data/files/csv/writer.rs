@@ -149,6 +149,8 @@ impl Writer {
         if !is_like_header && !is_like_note && !is_like_totals {
             return;
         }
+        let is_list = matches!(&self.readers[..], [only] if header::is_word(&only.column.name));
+        let is_like_header = is_like_header && !is_list;
         for (at, value) in row.iter().enumerate() {
             let (text, is_quoted) = &mut self.fields[at];
             match value.as_ref().stored() {
