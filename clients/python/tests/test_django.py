@@ -75,7 +75,7 @@ class Django(unittest.TestCase):
         self.manage("makemigrations")
         self.manage("migrate")
         self.assertIn('"model": "shop.book"', self.manage("dumpdata", "shop"))
-        table = "CREATE TABLE tag(name text COLLATE nocase, code text, constraint one unique (name, code))"
+        table = 'CREATE TABLE "tag" ("name" text COLLATE nocase, "code" text, constraint "one" unique (name, code))'
         self.manage("shell", "-c", f"from django.db import connection; connection.cursor().execute('{table}')")
         inspected = self.manage("inspectdb")
         self.assertNotIn("_quire_", inspected)

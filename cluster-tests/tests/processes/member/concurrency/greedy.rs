@@ -10,7 +10,7 @@ use futures::stream::FuturesUnordered;
 use quire_base::limits::{READING_THREADS_MAX, SQL_THREADS_MAX};
 use quire_client::wire::{BatchItem, Params, Request, Response, ValueRef};
 
-use super::{HASTY, TRANSACTION_ENDED};
+use super::TRANSACTION_ENDED;
 
 const NUMBERS: &str = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)";
 
@@ -101,7 +101,9 @@ async fn wait_for_holder(cluster: &Cluster, database: &str) -> Result<()> {
 /// `timeouts.transaction` also applies within a single request that holds a whole transaction.
 #[tokio::test]
 async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
-    let cluster = HASTY.get().await?;
+    // On a busy machine, the limit of a statement could end the script first.
+    let options = Options::new(1).set("timeouts.busy", "60s").set("timeouts.transaction", "1500ms");
+    let cluster = Cluster::start_with(options).await?;
     let (mut script, mut other) = (cluster.raw("script").await?, cluster.raw("script").await?);
     script.run("CREATE TABLE t(n)").await?;
     let statements = format!("INSERT INTO t {};", count_to(50_000)).repeat(20_000);
