@@ -102,7 +102,8 @@ async fn wait_for_holder(cluster: &Cluster, database: &str) -> Result<()> {
 #[tokio::test]
 async fn a_transaction_in_one_text_reaches_its_time_limit() -> Result<()> {
     // On a busy machine, the limit of a statement could end the script first.
-    let options = Options::new(1).set("timeouts.busy", "60s").set("timeouts.transaction", "1500ms");
+    let options = Options::new(1).set("timeouts.busy", "60s").set("timeouts.idle_writer", "300ms");
+    let options = options.set("timeouts.transaction", "1500ms");
     let cluster = Cluster::start_with(options).await?;
     let (mut script, mut other) = (cluster.raw("script").await?, cluster.raw("script").await?);
     script.run("CREATE TABLE t(n)").await?;
