@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use cluster_tests::raw::{Raw, Said, exec_sql, open, query_sql};
-use cluster_tests::{Cluster, Options, Shared, free_ports, program, wait_for};
+use cluster_tests::{Cluster, Options, Shared, file_names, free_ports, program, wait_for};
 use quire_client::Value;
 use quire_client::wire::{Params, Request, Response};
 
@@ -347,7 +347,7 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
     let mut raw = cluster.raw("refused").await?;
     raw.run("CREATE TABLE t(a)").await?;
     let (here, root) = (std::env::current_dir()?, cluster.dir(1).with_file_name(""));
-    let (before_here, before_root) = (names(&here)?, names(&root)?);
+    let (before_here, before_root) = (file_names(&here)?, names(&root)?);
     for (sql, what) in [
         ("PRAGMA writable_schema = ON", "PRAGMA writable_schema"),
         ("PRAGMA schema_version = 7", "PRAGMA schema_version"),
@@ -395,7 +395,7 @@ async fn what_would_reach_the_file_system_is_refused_and_said_in_the_log() -> Re
         ensure!(refused || sql.starts_with("VACUUM"), "preparing {sql}: {failure:?}");
     }
     assert_eq!(raw.integer("SELECT count(*) FROM t").await?, 0);
-    assert_eq!(names(&here)?, before_here, "a file was created where the node runs");
+    assert_eq!(file_names(&here)?, before_here, "a file was created where the node runs");
     let new: Vec<_> =
         names(&root)?.into_iter().filter(|name| !before_root.contains(name)).collect();
     ensure!(!new.iter().any(|name| name.to_string_lossy().contains("refused-")), "{new:?}");
@@ -424,7 +424,7 @@ async fn names_that_are_no_names_are_refused_and_nothing_is_created() -> Result<
     let leader = cluster.wait_for_leader().await?;
     let mut raw = Raw::connect(cluster.address(leader)).await?;
     let (here, root) = (std::env::current_dir()?, cluster.dir(1).with_file_name(""));
-    let before = (names(&here)?, cluster.client()?.databases().await?);
+    let before = (file_names(&here)?, cluster.client()?.databases().await?);
     let beside = |_: &()| -> Result<Vec<String>> {
         let entries = std::fs::read_dir(&root)?;
         let mut names: Vec<String> = entries
@@ -466,7 +466,7 @@ async fn names_that_are_no_names_are_refused_and_nothing_is_created() -> Result<
     }
     let failure = raw.exec("SELECT 1").await?.failure();
     assert_eq!(failure, Some((12, "no database opened".to_owned())), "one was opened");
-    let after = (names(&here)?, cluster.client()?.databases().await?);
+    let after = (file_names(&here)?, cluster.client()?.databases().await?);
     let new = |names: &[String]| names.iter().filter(|n| !before.1.contains(n)).count();
     assert_eq!(before.0, after.0);
     ensure!(after.1.iter().all(|name| name.bytes().all(|b| b.is_ascii_graphic() && b != b'/')));
