@@ -174,6 +174,8 @@ async function searchIndexFollowsAnEdit() {
   await edit("post", { text: "new" });
   await confirm("Save");
   assert.deepEqual(await sql("SELECT * FROM words('new')"), [["new"]]);
+  // The page Data may still be counting the rows of these tables.
+  await visit({ page: "SQL" });
   await sql("DROP TABLE post; DROP TABLE words");
 }
 
