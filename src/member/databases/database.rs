@@ -355,7 +355,12 @@ impl Database {
     pub(crate) fn return_reader(&self, borrowed: Borrowed) {
         borrowed.connection.take_seen();
         borrowed.connection.put_aside();
-        self.readers.put(borrowed, limits::IDLE_CONNECTIONS_MAX);
+        // Reads from the disk keep many threads busy, and a new connection must load the schema.
+        let idle_max = match self.idle.is_beyond_idle() {
+            true => limits::IDLE_CONNECTIONS_MAX,
+            false => limits::READING_THREADS_MAX,
+        };
+        self.readers.put(borrowed, idle_max);
     }
 
     /// Closes the unused connections of writers, and so frees their page caches.
