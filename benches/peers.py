@@ -121,7 +121,9 @@ def run_workloads(
 ) -> Generator[Round, None, None]:
     """Runs the Go program, which waits before and after each workload. It is idle at each yield."""
     options = ["-steps", f"-seconds={args.seconds}", *([f"-rows={args.rows}"] if args.rows else [])]
-    command = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), program, *flags, *options]
+    options += ["-answers"] if args.supervised else []
+    own = flags.index("--") + 1 if "--" in flags else 0
+    command = ["timeout", "--foreground", str(ROUND_SECONDS_MAX), *flags[:own], program, *flags[own:], *options]
     command += [with_extent(workload, args) for workload in workloads]
     finished: list[Round] = []
     counters: list[int] = []
@@ -238,6 +240,8 @@ def choose_contestants(args: argparse.Namespace, relay: str) -> dict[str, stores
     contestants = {"Quire": stores.quire(args.quire, "concurrent on", delay=delay)}
     for name in args.variants:
         contestants[f"Quire with {name}"] = stores.quire(args.quire, *VARIANTS[name], delay=delay)
+    if args.supervised:
+        contestants["Quire run"] = stores.supervised(args.quire, delay)
     peers = PEERS | {"PostgreSQL": functools.partial(stores.postgres, delay=delay)}
     contestants |= {name: peers[name] for name in args.peers}
     if args.earlier:
@@ -252,6 +256,7 @@ def main() -> None:
     parser.add_argument("--earlier", type=Path, metavar="QUIRE", help="another build to compare with")
     parser.add_argument("--peers", nargs="*", choices=PEERS)
     parser.add_argument("--variants", nargs="*", choices=VARIANTS, default=list(VARIANTS), help="of Quire's settings")
+    parser.add_argument("--supervised", action="store_true", help="add `quire run`; all clients then write answers")
     parser.add_argument(
         "--delay",
         nargs="?",

@@ -159,6 +159,20 @@ def quire(program: Path, *settings: str, delay: Delay | None = None) -> Start:
     return start
 
 
+def supervised(program: Path, delay: Delay | None = None) -> Start:
+    """The Go program has a file of its own. The words up to `--` come before that program."""
+
+    def start(directory: Path, running: contextlib.ExitStack) -> list[str]:
+        cluster = Quire(directory, running, program.resolve(), delay=delay)
+        cluster.run("database create peers")
+        cluster.run("supervised on peers")
+        file = directory / "peers.db"
+        run = [str(program.resolve()), "run", "--server", cluster.members, f"peers={file}", "--"]
+        return [*run, "-store", "supervised", "-at", str(file)]
+
+    return start
+
+
 def demos(directory: Path, running: contextlib.ExitStack, libraries: object = "") -> tuple[list[str], list[Process]]:
     """Runs go-dqlite's program `dqlite-demo` three times, with libdqlite from `libraries` if given."""
     addresses, processes = free_addresses(3), []

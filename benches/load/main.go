@@ -34,6 +34,7 @@ var (
 	accounts = flag.Int("accounts", 100_000, "the rows of the table of accounts")
 	seconds  = flag.Float64("seconds", 2, "the measured time of each workload")
 	steps    = flag.Bool("steps", false, "before and after each workload, print an empty line and wait for one")
+	answers  = flag.Bool("answers", false, "after each operation, write an answer before the next one")
 
 	// Each client of each workload draws other keys.
 	seeds atomic.Int64
@@ -165,6 +166,9 @@ func measure(s store, draw workload, clients int, count int64, length time.Durat
 	work := func(number int, c client) {
 		defer running.Done()
 		random := rand.New(rand.NewSource(seeds.Add(1)))
+		// Go would let only one client at a time write to a shared file.
+		nowhere := must(os.OpenFile(os.DevNull, os.O_WRONLY, 0))
+		defer nowhere.Close()
 		began := time.Now()
 		for operation, attempt := draw(c, random), 0; !stopped.Load(); {
 			if attempt == 0 && count > 0 && begun.Add(1) > count {
@@ -172,6 +176,9 @@ func measure(s store, draw workload, clients int, count int64, length time.Durat
 			}
 			switch err := operation(); {
 			case err == nil:
+				if *answers {
+					must(nowhere.WriteString("done\n"))
+				}
 				committed.Add(1)
 				if isMeasured.Load() {
 					latencies[number] = append(latencies[number], time.Since(began))
@@ -259,7 +266,7 @@ func must[T any](value T, err error) T {
 }
 
 func main() {
-	kind := flag.String("store", "dqlite", "dqlite (also for Quire), postgres, sqlite or etcd")
+	kind := flag.String("store", "dqlite", "dqlite (also for Quire), postgres, sqlite, supervised or etcd")
 	at := flag.String("at", "", "the store's addresses, URL or file")
 	leader := flag.Int("kill", 0, "instead of workloads: kill this process under writes, and time the gap")
 	relayed := flag.String("relay", "", "instead of workloads: listen at this address, and pass all on to -at with a delay")

@@ -57,6 +57,10 @@ func openSQL(kind, at string) (store, error) {
 	case "sqlite":
 		db, err := sql.Open("sqlite3", at+"?_journal_mode=WAL&_synchronous=FULL&_busy_timeout=5000")
 		return sqlStore{sqliteDialect, db}, err
+	case "supervised":
+		// The cluster makes the commits durable, so the file needs no sync for each.
+		db, err := sql.Open("sqlite3", at+"?_journal_mode=WAL&_synchronous=NORMAL&_busy_timeout=5000")
+		return sqlStore{sqliteDialect, db}, err
 	case "dqlite":
 		var members []nodes.NodeInfo
 		for _, address := range strings.Split(at, ",") {

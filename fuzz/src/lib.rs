@@ -21,6 +21,7 @@ pub mod schema;
 pub mod shell;
 pub mod snapshot;
 pub mod sql;
+pub mod supervisor;
 pub mod times;
 pub mod wire;
 

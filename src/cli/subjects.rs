@@ -1,7 +1,7 @@
 //! The commands by subject, in the order of `--help` and of docs/cli.md.
 
 /// Each subject, with its commands.
-pub(super) const SUBJECTS: [(&str, &[&str]); 8] = [
+pub(super) const SUBJECTS: [(&str, &[&str]); 9] = [
     ("Run nodes", &["serve", "up", "config", "bench", "completions", "man-pages"]),
     ("SQL", &["sql"]),
     (
@@ -19,6 +19,7 @@ pub(super) const SUBJECTS: [(&str, &[&str]); 8] = [
             "replicas",
         ],
     ),
+    ("Unchanged programs", &["run", "supervised"]),
     ("Backups", &["backup", "archive", "history", "restore", "salvage"]),
     ("The cluster", &["cluster", "health", "top", "sessions", "statements", "digest"]),
     ("Access", &["user", "access", "cert"]),

@@ -29,10 +29,12 @@ pub(crate) enum Concern {
     Members,
     /// The disk of another member is stalled.
     MemberDisks,
+    /// The file of a supervised program had pages that the cluster lacks.
+    Supervised,
 }
 
 impl Concern {
-    pub(crate) const ALL: [Concern; 10] = [
+    pub(crate) const ALL: [Concern; 11] = [
         Concern::LostWrites,
         Concern::Checkpoints,
         Concern::Backups,
@@ -43,6 +45,7 @@ impl Concern {
         Concern::Release,
         Concern::Members,
         Concern::MemberDisks,
+        Concern::Supervised,
     ];
 
     /// Label in the metrics.
@@ -58,6 +61,7 @@ impl Concern {
             Concern::Release => "release",
             Concern::Members => "members",
             Concern::MemberDisks => "member_disks",
+            Concern::Supervised => "supervised",
         }
     }
 
@@ -118,6 +122,7 @@ impl Concerns {
         let text = |(concern, it): (&Concern, &Report)| match concern {
             Concern::Backups => "a backup schedule fails".to_owned(),
             Concern::Archive => "an archive fails, lags or has a gap".to_owned(),
+            Concern::Supervised => "a supervised database has an alert".to_owned(),
             _ => it.text.clone(),
         };
         warnings.map(text).collect()

@@ -22,6 +22,7 @@ use super::health::repair::Repair;
 use super::health::stalls::Stalls;
 use super::leader::propose::spawn_proposer;
 use super::membership::{JoinAnswer, Membership, Past};
+use super::supervisors::Leases;
 use super::{
     Archiving, Concerns, DiskSpace, DiskWatch, Failure, ImportTarget, Leader, Leadership, Reads,
     Shared,
@@ -71,6 +72,7 @@ pub struct Member {
     reach: Arc<Reach>,
     pub(crate) builds: Builds,
     pub(crate) gate_commits: GateCommits,
+    pub(super) supervisor_leases: Leases,
     tasks: Mutex<Vec<AbortHandle>>,
     /// Runtime that serves the clients.
     pub(crate) clients: Handle,
@@ -128,6 +130,7 @@ impl Member {
             repair: Repair::new(shared.clone(), leader.clone(), diagnosis.clone()),
             builds: Builds::new(shared.clone()),
             gate_commits: GateCommits::default(),
+            supervisor_leases: Leases::default(),
             shared,
             executor,
             leader,
@@ -270,7 +273,6 @@ macro_rules! delegate {
 impl Member {
     delegate! { shared:
         pub(crate) async fn releases(&self) -> Vec<(NodeId, Option<Release>)>;
-        #[expect(dead_code, reason = "no stored form of this release needs it")]
         pub(crate) async fn check_release(&self, needed: Release, harm: &str) -> Result<(), Failure>;
         pub(crate) async fn describe(&self, id: NodeId) -> (NodeId, Option<Description>);
         pub(crate) async fn describe_at(&self, id: NodeId, address: &str) -> Option<Description>;

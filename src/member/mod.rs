@@ -62,6 +62,6 @@ pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
     archives, builds, copies, database_settings, events, gate_commits, keys_off, lease_reads,
-    losses, naming, origins, read as read_system, replicas,
+    losses, naming, origins, read as read_system, replicas, supervisors,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

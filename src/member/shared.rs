@@ -14,10 +14,11 @@ use crate::raft::machine::{block_on_log, log_written};
 use crate::raft::messages::Question;
 use crate::raft::network::Network;
 use crate::raft::trust::Progress;
+use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{Env, MemberInfo, Memory, NodeId};
 use quire_config::Config;
 use quire_store::log::Log;
-use quire_store::pages::Catalog;
+use quire_store::pages::{Catalog, Resolution, Store, Waiting};
 
 /// Time limit of a member's answer to `Question::Describe` or `Question::Ping`.
 pub(super) const ANSWER_MAX: Duration = Duration::from_millis(500);
@@ -112,4 +113,26 @@ impl Shared {
 /// enough to wait for an empty append.
 pub(crate) fn wait_durable(log: &Log) -> std::io::Result<()> {
     block_on_log(log, |done| log.append(Vec::new(), done))
+}
+
+/// Waits until the version is applied or dropped. Returns `None` if nothing was applied to the
+/// database for `limit`. A large transaction is replicated in parts, and each applied part counts
+/// as progress. So the whole wait may be longer than `limit`.
+pub(super) async fn resolve(
+    store: &Store,
+    waiting: Waiting,
+    limit: Duration,
+) -> Option<Resolution> {
+    if let Waiting::Now(resolution) = waiting {
+        return Some(resolution);
+    }
+    let mut resolved = std::pin::pin!(waiting.resolved());
+    loop {
+        let progress = store.progress();
+        match woken_by_pipe(tokio::time::timeout(limit, &mut resolved)).await {
+            Ok(resolution) => return Some(resolution),
+            Err(_) if store.progress() != progress => {}
+            Err(_) => return None,
+        }
+    }
 }

@@ -512,6 +512,9 @@ impl Node {
             tasks.push(tokio::spawn(schedule::keep(member.clone())));
             tasks.push(tokio::spawn(crate::backup::history::watch::keep(member.clone())));
             tasks.push(tokio::spawn(crate::member::builds::keep(member.clone())));
+            tasks.push(tokio::spawn(crate::member::supervisors::setting::report_alerts(
+                member.clone(),
+            )));
             let may_have_founded = founding::founds_alone(&config);
             let of = member.clone();
             let watch = LossWatch { member: of, history, disk: disk.clone(), may_have_founded };

@@ -57,6 +57,11 @@ fn positions() {
 }
 
 #[test]
+fn supervisor() {
+    run(fuzz::supervisor::one, 10_000, 100, 1 << 20);
+}
+
+#[test]
 fn peers() {
     run(fuzz::peers::one, 40_000, 300, 4 << 20);
 }

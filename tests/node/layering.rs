@@ -80,7 +80,9 @@ fn some_code_has_one_place() {
                 wrong.push(format!("{path}: {code}"));
             }
         };
-        let calls_libc = path.ends_with("/static_nss.rs") || path.ends_with("base/src/threads.rs");
+        let calls_libc = path.ends_with("/static_nss.rs")
+            || path.ends_with("base/src/threads.rs")
+            || path.ends_with("supervisor/src/kernel.rs");
         only("unsafe {", place == "sqlite" || place == "dqlite" || calls_libc);
         only("openraft::", place == "raft");
         let is_test = path.ends_with("tests.rs") || path.contains("/tests/");

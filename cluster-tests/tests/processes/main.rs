@@ -10,4 +10,5 @@ mod project;
 mod protocols;
 mod raft;
 mod sqlite;
+mod supervisor;
 mod tenants;

@@ -371,6 +371,10 @@ const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX >= 1 << 16, "a chunk holds the la
 /// Timeout of a commit or a quorum round. After it, the outcome is unknown.
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Time for which no other machine may run the program of a supervisor that has fallen silent. It
+/// outlasts an election, so a new leader causes no restart.
+pub const SUPERVISOR_LEASE: Duration = Duration::from_secs(10);
+
 /// Longest time that a client's Open request waits until this node takes writes or another leader
 /// is known. A handover of the leadership may take this long.
 pub const OPEN_WAIT_MAX: Duration = Duration::from_secs(3);

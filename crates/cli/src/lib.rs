@@ -3,7 +3,7 @@
 //!
 //! | folder | subject |
 //! |---|---|
-//! | `run` | nodes on this machine: `up`, `config`, `bench` |
+//! | `run` | nodes and programs on this machine: `up`, `config`, `bench`, `run` |
 //! | `sql` | the shell |
 //! | `data` | databases, their schemas, import and export |
 //! | `backup` | backups, archives and restores |
@@ -37,10 +37,12 @@ use access::users;
 use args::LogArgs;
 use backup::{backups, history, restore};
 use cluster::{digest, health, members, sessions, statements, top};
-use data::{concurrent, database, dump, export, import, migrate, reads, replicas, schema};
+use data::{
+    concurrent, database, dump, export, import, migrate, reads, replicas, schema, supervised,
+};
 use events::{erasures, leases, logs, projections};
 use process::{CommandError, block_on, block_on_detached};
-use run::{bench, config, up};
+use run::{bench, config, supervisor, up};
 
 /// The node's code with which a command checks a file before it changes a cluster.
 #[derive(Clone, Copy)]
@@ -84,6 +86,11 @@ pub enum Command {
     Changes(users::AdminArgs<users::ChangesCommand>),
     /// Choose who may keep embedded replicas of a database
     Replicas(users::AdminArgs<replicas::ReplicasCommand>),
+
+    /// Run an unchanged SQLite program on one machine at a time, and keep its commits in the cluster
+    Run(supervisor::RunArgs),
+    /// Give a database to such a program, show where it runs, or move it
+    Supervised(users::AdminArgs<supervised::SupervisedCommand>),
 
     /// Make, list, verify and schedule backups
     Backup(backups::BackupArgs),
@@ -142,6 +149,10 @@ pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode,
         Command::Reads(args) => block_on(args.run(reads::run))??,
         Command::Changes(args) => block_on(args.run(users::changes))??,
         Command::Replicas(args) => block_on(args.run(replicas::run))??,
+
+        // The exit code of `run` is that of its program.
+        Command::Run(args) => return supervisor::run(args),
+        Command::Supervised(args) => block_on(args.run(supervised::run))??,
 
         Command::Backup(args) => block_on(backups::run(&args))??,
         Command::Archive(args) => block_on(args.run(history::archive))??,

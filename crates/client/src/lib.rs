@@ -29,6 +29,7 @@
 //! | `dump` | downloads a whole database |
 //! | `replica` | a local copy of a database (feature `replica`) |
 //! | `catalog` | creates, renames, drops and imports databases; schedules of backups |
+//! | `supervisor` | the connection of `quire run` |
 //! | `blocking` | the client for programs that are not async (feature `blocking`) |
 //! | `diesel` | a backend for Diesel (feature `diesel`) |
 //! | `testing` | a node for each test (feature `testing`) |
@@ -80,6 +81,7 @@ mod settings;
 pub mod side_files;
 mod statements;
 pub mod store;
+mod supervisor;
 #[cfg(all(feature = "testing", unix))]
 pub mod testing;
 #[cfg(test)]
@@ -114,6 +116,8 @@ pub use store::SqliteStore;
 #[cfg(feature = "yaml")]
 pub use store::YamlStore;
 pub use store::{MemoryStore, Role, Server, ServerStore};
+#[doc(hidden)]
+pub use supervisor::SupervisorConnection;
 pub use transaction::batch::{BatchResult, BatchStatement};
 pub use transaction::closure::TransactionOptions;
 pub use transaction::once::BeginOnce;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use crate::wire::pull::Revision;
 use crate::{Database, DriverError, ExecResult, IntoParams};
 use file::{Applied, LocalFile};
 
@@ -85,6 +86,24 @@ impl Replica {
                 Applied::Forgotten(turn) => syncing = turn,
             }
         }
+    }
+
+    /// Returns the revision of the file, if it has one.
+    #[doc(hidden)]
+    pub fn revision(&self) -> Option<Revision> {
+        self.file.lock().revision
+    }
+
+    /// Moves the SQLite file `from`, which has the pages of `revision`, to `path` as a replica.
+    #[doc(hidden)]
+    pub fn adopt(from: &Path, revision: Revision, path: &Path) -> std::io::Result<()> {
+        file::adopt(from, revision, path)
+    }
+
+    /// Moves the file to `to`, where it is a replica no longer. No sync may run.
+    #[doc(hidden)]
+    pub fn move_out(self, to: &Path) -> std::io::Result<()> {
+        self.file.lock().move_out(to)
     }
 
     /// Runs a write at the leader, and then a sync, so that the next read sees it.

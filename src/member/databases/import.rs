@@ -22,7 +22,7 @@ use crate::sqlite::Cancel;
 use quire_base::memory::Account;
 use quire_base::phrases::NAME_TAKEN;
 use quire_base::{DatabaseId, DatabaseName, Permission, limits};
-use quire_store::pages::{Change, Freeze, PageNo, PagesError, Resolution, Store, is_page_size};
+use quire_store::pages::{Change, Freeze, PageNo, PagesError, Store, is_page_size};
 
 /// Interval between two checks for abandoned imports.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -258,15 +258,6 @@ impl Databases {
         // The previous holder of the slot may have finished or cancelled the import.
         self.find_import(id).ok_or_else(|| self.no_import())?;
         Ok((database, slot))
-    }
-
-    pub(crate) async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
-        let waiting = store.wait_applied(store.head().version, store.epoch()).resolved();
-        match tokio::time::timeout(limits::COMMIT_TIMEOUT, waiting).await {
-            Ok(Resolution::Applied) => Ok(()),
-            // The client asks the next leader where to continue, so nothing is done twice.
-            Ok(Resolution::Dropped { .. }) | Err(_) => Err(Failure::NotLeader),
-        }
     }
 
     fn find_import(&self, id: DatabaseId) -> Option<Arc<Store>> {

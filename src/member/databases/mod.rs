@@ -1,6 +1,6 @@
 //! The databases of this member. `database` has the connections of one database, and `write` its
 //! write slot. `open` keeps the databases that were used lately. `catalog` creates, renames and drops
-//! databases, and `import` fills one from a file.
+//! databases, and `import` fills one from a file. `supervised` knows those that SQL may not write.
 
 mod catalog;
 mod concurrency;
@@ -8,6 +8,7 @@ pub(crate) mod database;
 pub(super) mod import;
 mod open;
 pub(super) mod queue;
+pub(super) mod supervised;
 pub(crate) mod write;
 
 use std::sync::Arc;
@@ -15,15 +16,17 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::executor::SqlExecutor;
+use super::shared::resolve;
 use super::{DiskSpace, Failure, Leader, Reads, Shared};
 use crate::raft::command;
-use crate::sqlite::{RequestClock, TempSpace};
+use crate::sqlite::{Cancel, RequestClock, TempSpace};
 use database::Database;
 use open::OpenDatabases;
+use queue::Writer;
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Freshness, limits};
-use quire_store::pages::PAGE_SIZE;
-use write::SlotUse;
+use quire_store::pages::{PAGE_SIZE, Resolution, Store};
+use write::{SlotGuard, SlotUse};
 
 pub(crate) struct Databases {
     shared: Arc<Shared>,
@@ -40,6 +43,7 @@ pub(crate) struct Databases {
     open: Mutex<OpenDatabases>,
     /// Locked until a change of the catalog is applied, so that the next change sees its result.
     catalog_change: tokio::sync::Mutex<()>,
+    supervised: supervised::Cache,
 }
 
 impl Databases {
@@ -62,6 +66,7 @@ impl Databases {
             requests: Arc::default(),
             open: Mutex::default(),
             catalog_change: tokio::sync::Mutex::default(),
+            supervised: supervised::Cache::default(),
         })
     }
 
@@ -143,6 +148,29 @@ impl Databases {
         match self.leader.closed_again(vec![database.store().clone()]).await {
             true => Err(Failure::NotLeader),
             false => Ok(database),
+        }
+    }
+
+    /// Takes the write slot for the node itself, and waits until no version is pending.
+    pub(crate) async fn take_applied(
+        &self,
+        database: &Database,
+        cancel: &Cancel,
+    ) -> Result<SlotGuard, Failure> {
+        let slot = database.take_slot(Writer::Client, 0, self.shared.config.timeouts.busy, cancel);
+        let slot = slot.await?;
+        self.wait_for_head(database.store()).await?;
+        Ok(slot)
+    }
+
+    pub(crate) async fn wait_for_head(&self, store: &Store) -> Result<(), Failure> {
+        // The epoch comes first. A rewind after it must not pass for the commit of that version.
+        let epoch = store.epoch();
+        let waiting = store.wait_applied(store.head().version, epoch);
+        match resolve(store, waiting, limits::COMMIT_TIMEOUT).await {
+            Some(Resolution::Applied) => Ok(()),
+            // The client asks the next leader where to continue, so nothing is done twice.
+            Some(Resolution::Dropped { .. }) | None => Err(Failure::NotLeader),
         }
     }
 

@@ -13,10 +13,10 @@ use std::time::Duration;
 use crate::sqlite::{Connection, Published, Seen};
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_base::planted::{Bug, planted};
-use quire_base::wake_pipe::woken_by_pipe;
 use quire_base::{Freshness, ReadLevel};
-use quire_store::pages::{Resolution, Store, Waiting};
+use quire_store::pages::{Resolution, Store};
 
+use super::super::shared::resolve;
 use super::super::{Failure, Member};
 
 /// The versions that one connection has published and read since it was last asked.
@@ -201,24 +201,6 @@ async fn check_level_afterwards(
     let may_be_stale = level.level == ReadLevel::Local && level.staleness_max.is_none();
     let has_led = member.leading_term().is_ok() && store.epoch() == epoch;
     if may_be_stale || has_led { Ok(()) } else { Err(Failure::NotLeader) }
-}
-
-/// Waits until the version is applied or dropped. Returns `None` if nothing was applied to the
-/// database for `limit`. A large transaction is replicated in parts, and each applied part counts
-/// as progress. So the whole wait may be longer than `limit`.
-async fn resolve(store: &Store, waiting: Waiting, limit: Duration) -> Option<Resolution> {
-    if let Waiting::Now(resolution) = waiting {
-        return Some(resolution);
-    }
-    let mut resolved = std::pin::pin!(waiting.resolved());
-    loop {
-        let progress = store.progress();
-        match woken_by_pipe(tokio::time::timeout(limit, &mut resolved)).await {
-            Ok(resolution) => return Some(resolution),
-            Err(_) if store.progress() != progress => {}
-            Err(_) => return None,
-        }
-    }
 }
 
 #[cfg(test)]

@@ -121,7 +121,9 @@ impl Session {
         if matches!(slot, Err(Failure::Busy)) {
             metrics.busy.inc();
         }
-        slot
+        let slot = slot?;
+        self.member.databases.check_takes_sql(self.database.name()).await?;
+        Ok(slot)
     }
 
     /// Waits until the database may have one more pending transaction. Fails if this node does not

@@ -13,6 +13,7 @@ pub(crate) mod naming;
 pub(crate) mod origins;
 mod recording;
 pub(crate) mod replicas;
+pub(crate) mod supervisors;
 mod unwritten;
 
 use std::sync::Arc;

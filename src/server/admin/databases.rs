@@ -7,7 +7,7 @@ use crate::access::Need;
 use crate::backup::history::requests::wait_for_backup;
 use crate::backup::schedule;
 use crate::member::events::restores::note_departure;
-use crate::member::{Failure, archives, database_settings, origins};
+use crate::member::{Failure, archives, database_settings, origins, supervisors};
 use crate::server::client::Client;
 use crate::server::context::ConnectionContext;
 use quire_base::{DatabaseName, Permission};
@@ -66,6 +66,7 @@ pub(crate) async fn rename(
 ) -> Result<(), Failure> {
     let ConnectionContext { member, access, .. } = context;
     check_not_gated(context, &old)?;
+    supervisors::setting::check_may_rename(member, &old).await?;
     schedule::check_room_to_rename(member, old.as_str()).await?;
     // A new database inherits its archive by the old name.
     archives::follow_catalog(member).await?;
@@ -102,6 +103,7 @@ pub(crate) async fn drop(
     check_not_gated(context, name)?;
     let id = member.existing(name).await?.id();
     wait_for_backup(member, name).await?;
+    supervisors::setting::end(member, name).await?;
     let (roles, tokens) = access.rules().granted_on(name.as_str());
     access.set_grants_aside(name.as_str(), &origins::lineage(member, id).await?).await?;
     database_settings::end(member, name).await?;
@@ -124,7 +126,10 @@ pub(crate) async fn bring_grants_back(
     access.bring_grants_back(name.as_str(), &origins::lineage(member, id).await?).await
 }
 
-fn check_not_gated(context: &ConnectionContext, name: &DatabaseName) -> Result<(), Failure> {
+pub(crate) fn check_not_gated(
+    context: &ConnectionContext,
+    name: &DatabaseName,
+) -> Result<(), Failure> {
     if context.schema.as_ref().is_none_or(|gate| gate.database != name.as_str()) {
         return Ok(());
     }

@@ -224,7 +224,9 @@ impl Socket {
                         // Raises the size limit now, because the client may send a large request
                         // without waiting for the answer to Open.
                         self.wanted_bytes_max = Some(self.frame_bytes_max);
-                    } else if frame.header.kind == request::kind::IMPORT {
+                    } else if let request::kind::IMPORT | request::kind::SUPERVISE =
+                        frame.header.kind
+                    {
                         let piece =
                             limits::IMPORT_PIECE_BYTES + limits::FRAME_BYTES_BEFORE_OPEN_MAX;
                         self.wanted_bytes_max = Some(self.frame_bytes_max.max(piece));

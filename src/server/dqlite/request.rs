@@ -12,6 +12,7 @@ mod permit;
 mod python;
 mod sql;
 mod stores;
+mod supervisor;
 
 use std::io::{self, ErrorKind::InvalidData};
 use std::num::NonZeroU64;
@@ -20,6 +21,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 
+use crate::member::supervisors::Pieces;
 use crate::server::client::records::SessionRecord;
 use crate::server::client::{BY_OPERATOR, Client, ClientSession, Once, Replica, SessionOptions};
 use crate::server::net::accepted::Counted;
@@ -104,6 +106,8 @@ pub(crate) struct DqliteConnection {
     sending: Option<Held>,
     open: Option<Box<Open>>,
     more: Option<More>,
+    /// The unfinished commit of a supervisor.
+    pieces: Option<Box<Pieces>>,
     /// Request id for the next statement, so that it runs at most once.
     once: Option<Once>,
     /// Time of the last answer, or of the connection's start, on the monotonic clock. The node
@@ -137,6 +141,7 @@ impl DqliteConnection {
             sending: None,
             open: None,
             more: None,
+            pieces: None,
             once: None,
         }
     }
@@ -257,6 +262,7 @@ impl DqliteConnection {
             Request::Catalog(_) | Request::Import(_) | Request::Schedule(_) => {
                 Box::pin(self.manage(request, cancel)).await?
             }
+            Request::Supervise(request) => Box::pin(self.supervise(request, cancel)).await?,
             Request::Cluster { format } => self.cluster(format),
             Request::Describe { format } => self.describe(format),
             Request::Weight { weight } => {

@@ -25,6 +25,7 @@ mod sessions;
 mod settings;
 mod state;
 mod statements;
+mod supervised;
 
 use crate::server::hrana;
 
@@ -176,6 +177,12 @@ fn of_database() -> Rows {
         ),
         ("/copy", vec![post(files::copy).options(&options::OF_COPY)]),
         ("/replicas", vec![put(replicas::admit_readers), delete(replicas::refuse_readers)]),
+        (
+            "/supervised",
+            vec![get(supervised::show), put(supervised::turn_on), delete(supervised::turn_off)],
+        ),
+        ("/supervised/handover", vec![post(supervised::hand_over)]),
+        ("/supervised/alert", vec![delete(supervised::clear_alert)]),
         (
             "/archive",
             vec![

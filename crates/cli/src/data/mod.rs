@@ -15,6 +15,7 @@ pub mod schema;
 pub mod sets;
 pub(crate) mod settings;
 pub(crate) mod sql_dump;
+pub(crate) mod supervised;
 pub mod upload;
 
 /// Adds the SQL functions of a node to a connection.

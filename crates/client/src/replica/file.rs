@@ -25,7 +25,7 @@ type Turn = OwnedMutexGuard<()>;
 pub(super) struct LocalFile {
     path: PathBuf,
     revision_file: File,
-    revision: Option<Revision>,
+    pub revision: Option<Revision>,
     connection: Option<Connection>,
 }
 
@@ -85,6 +85,14 @@ fn digest_of(file: &mut File, indexes: impl Iterator<Item = u64>) -> io::Result<
     Ok(digest)
 }
 
+pub(super) fn adopt(from: &Path, revision: Revision, path: &Path) -> io::Result<()> {
+    fs::write(beside(path, "-revision"), revision.to_string())?;
+    fs::rename(from, path)?;
+    let mut file = open_or_create(path)?;
+    file.seek(SeekFrom::Start(VERSIONS.start as u64))?;
+    file.write_all(&[1, 1])
+}
+
 impl Drop for LocalFile {
     /// Closing is not enough: a child that another thread is starting has a copy of the descriptor.
     fn drop(&mut self) {
@@ -125,6 +133,12 @@ impl LocalFile {
                 .map_or(1, |it| i64::from(i32::from(it.extended_code)).unsigned_abs());
             DriverError::Sqlite { code, message: error.to_string() }
         })
+    }
+
+    pub(super) fn move_out(&mut self, to: &Path) -> io::Result<()> {
+        (self.revision, self.connection) = (None, None);
+        fs::rename(&self.path, to)?;
+        fs::remove_file(beside(&self.path, "-revision"))
     }
 
     /// Begins a download. Returns the revision that it starts from.

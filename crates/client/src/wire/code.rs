@@ -53,6 +53,9 @@ pub const REQUEST_FORGOTTEN: u64 = 1101;
 /// Quire's own: a statement of a batch did not change the number of rows that the client required.
 /// The whole batch was undone.
 pub const WRONG_ROW_COUNT: u64 = 1102;
+/// Quire's own: the supervisor has lost its lease, or its pages do not continue the cluster's. It
+/// must stop its program.
+pub const FENCED: u64 = 1103;
 /// Code of a node that does not lead. The request was not executed.
 pub const NOT_LEADER: u64 = 10 | 40 << 8;
 /// Quire's own: the node lost leadership during the request, so it is unknown whether the request

@@ -16,6 +16,7 @@
 //! | `request`, `response` | the messages |
 //! | `schema`, `sessions` | the bodies of the responses SchemaOk and SessionsOk |
 //! | `databases` | the bodies of the requests Catalog, Import and Schedule |
+//! | `supervisor` | the bodies of the request Supervise and its response |
 //! | `files` | the answer to Dump: the only message that may be too large to hold in memory |
 //! | `rows` | result rows, encoded without an allocation per value |
 //! | `columns` | the same rows column by column, for clients that ask for that |
@@ -44,6 +45,7 @@ pub mod response;
 pub mod rows;
 pub mod schema;
 pub mod sessions;
+pub mod supervisor;
 #[cfg(test)]
 mod tests;
 pub mod value;

@@ -15,6 +15,7 @@ use super::databases::{CatalogAction, DatabaseVersion, ImportAction, ScheduleAct
 use super::error::WireError;
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::frame::{self, Frame};
+use super::supervisor::Supervise;
 use super::value::Params;
 use crate::types::value::Text;
 
@@ -98,8 +99,10 @@ pub mod kind {
     pub const WATCH: u8 = 145;
     /// Type of [`super::Request::Auth`].
     pub const AUTH: u8 = 146;
+    /// Type of [`super::Request::Supervise`].
+    pub const SUPERVISE: u8 = 147;
     /// Highest type of our own requests.
-    pub const LAST: u8 = AUTH;
+    pub const LAST: u8 = SUPERVISE;
 }
 
 /// Flag of Hello: the connection may use Open and Query on a node that does not lead.
@@ -362,6 +365,8 @@ pub enum Request {
         /// The token.
         token: Text,
     },
+    /// Takes, renews or releases the lease of supervised databases, or commits pages to one.
+    Supervise(Supervise),
 }
 
 impl Request {
@@ -406,6 +411,7 @@ impl Request {
             Request::Schedule(_) => kind::SCHEDULE,
             Request::Watch { .. } => kind::WATCH,
             Request::Auth { .. } => kind::AUTH,
+            Request::Supervise(_) => kind::SUPERVISE,
         }
     }
 
@@ -534,6 +540,7 @@ impl Request {
             kind::IMPORT => Request::Import(ImportAction::read(&frame.body, reader)?),
             kind::BACKUP => Request::Backup { name: text(reader, "a database name")? },
             kind::AUTH => Request::Auth { token: text(reader, "a token")? },
+            kind::SUPERVISE => Request::Supervise(Supervise::read(&frame.body, reader)?),
             kind::SCHEDULE => Request::Schedule(ScheduleAction::read(reader)?),
             kind::WATCH => Request::Watch {
                 database: reader.u64("a database id")?,
@@ -609,6 +616,7 @@ impl Request {
             Request::Catalog(action) => action.put(out),
             Request::Import(action) => action.put(out),
             Request::Schedule(action) => action.put(out),
+            Request::Supervise(request) => request.put(out),
             Request::Watch { database, seen } => {
                 out.put_u64_le(*database);
                 seen.put(out);
@@ -673,6 +681,7 @@ impl Request {
             | Request::Digest { database: name, .. }
             | Request::Checkpoint { database: name } => text(name),
             Request::Import(ImportAction::Pages { pages, .. }) => len_u64(pages.len()),
+            Request::Supervise(request) => request.encoded_bytes_max(),
             Request::Catalog(_) | Request::Import(_) | Request::Schedule(_) => {
                 // These requests are small and rare, so encoding them twice costs little.
                 let mut out = BytesMut::new();

@@ -17,6 +17,7 @@ use super::files::put_file_head;
 use super::frame::{self, Frame};
 use super::schema::{self, SchemaStatus};
 use super::sessions::{self, Sessions};
+use super::supervisor::Supervised;
 use crate::types::value::Text;
 
 /// Response types.
@@ -67,6 +68,8 @@ pub mod kind {
     pub const SCHEDULES_OK: u8 = 144;
     /// Type of [`super::Response::WatchOk`].
     pub const WATCH_OK: u8 = 145;
+    /// Type of [`super::Response::SuperviseOk`].
+    pub const SUPERVISE_OK: u8 = 148;
 }
 
 /// Value of [`Digest::state`]: the member's copy of the database is healthy.
@@ -303,6 +306,8 @@ pub enum Response {
     WatchOk(DatabaseVersion),
     /// Answer to the request for the schedules of backups.
     SchedulesOk(Vec<ScheduleStatus>),
+    /// Answer to Supervise.
+    SuperviseOk(Supervised),
 }
 
 impl Response {
@@ -344,6 +349,7 @@ impl Response {
             Response::ImportOk { .. } => kind::IMPORT_OK,
             Response::SchedulesOk(_) => kind::SCHEDULES_OK,
             Response::WatchOk(_) => kind::WATCH_OK,
+            Response::SuperviseOk(_) => kind::SUPERVISE_OK,
         }
     }
 
@@ -418,6 +424,7 @@ impl Response {
             },
             kind::SCHEDULES_OK => Response::SchedulesOk(read_schedules(reader)?),
             kind::WATCH_OK => Response::WatchOk(DatabaseVersion::read(reader)?),
+            kind::SUPERVISE_OK => Response::SuperviseOk(Supervised::read(reader)?),
             kind => return Err(WireError::UnknownResponse(kind)),
         })
     }
@@ -476,6 +483,7 @@ impl Response {
             }
             Response::SchedulesOk(schedules) => put_schedules(out, schedules),
             Response::WatchOk(version) => version.put(out),
+            Response::SuperviseOk(answer) => answer.put(out),
             Response::StatusOk(status) => put_status(out, status),
             Response::SchemaOk(status) => schema::put(out, status),
             Response::SessionsOk(reply) => sessions::encode_sessions(out, reply),

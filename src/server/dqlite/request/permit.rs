@@ -23,6 +23,8 @@ enum RequestNeed<'a> {
     MayLackToken,
     Looks(Need<'a>),
     Acts(Operation<'a>),
+    /// The role admin on each of these databases.
+    Supervises(&'a [Text]),
 }
 
 fn name(database: &Text) -> &str {
@@ -86,6 +88,7 @@ fn need_of(request: &Request) -> RequestNeed<'_> {
         Request::Schedule(ScheduleAction::Remove(database, destination)) => {
             admin(format!("end the backups of {database} to {}", shown(destination)))
         }
+        Request::Supervise(request) => RequestNeed::Supervises(&request.databases),
         Request::Checkpoint { .. } => admin("make a checkpoint".to_owned()),
         Request::EndSession { id } => admin(format!("end session {id}")),
         Request::Add { id, address } => admin(format!("add node {id} at {address}")),
@@ -109,6 +112,12 @@ impl DqliteConnection {
             RequestNeed::OpenDatabase => self.check_role().inspect_err(|_| self.once = None)?,
             RequestNeed::MayLackToken => Box::pin(self.client.require_before_token()).await?,
             RequestNeed::Looks(need) => _ = Box::pin(self.client.require(need)).await?,
+            RequestNeed::Supervises(databases) => {
+                for database in databases {
+                    let need = Need::On(name(database), Permission::Admin);
+                    Box::pin(self.client.require(need)).await?;
+                }
+            }
             RequestNeed::Acts(operation) => {
                 Box::pin(self.client.require(operation.need)).await?;
                 self.client.audit(&operation);

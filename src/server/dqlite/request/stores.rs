@@ -22,7 +22,7 @@ use quire_store::pages::{Point, Store};
 
 use super::{DqliteConnection, More, Progress, Refusal, put};
 
-fn name(text: &Text) -> Result<DatabaseName, Refusal> {
+pub(super) fn name(text: &Text) -> Result<DatabaseName, Refusal> {
     DatabaseName::new(&text.to_string_lossy()).map_err(|error| Refusal::new(code::ERROR, error))
 }
 

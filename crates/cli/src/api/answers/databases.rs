@@ -79,6 +79,19 @@ pub struct Settings {
     pub replicas: bool,
 }
 
+/// Answer to `GET /db/NAME/supervised`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Supervision {
+    pub is_on: bool,
+    /// The machine that has the lease.
+    pub primary: Option<String>,
+    /// Unix time at which it took the lease.
+    pub since_ms: Option<u64>,
+    /// The machines that have a copy, and wait for the lease.
+    pub standbys: Vec<String>,
+    pub alert: Option<String>,
+}
+
 /// Answer to `GET /db/NAME/lease-reads`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DefaultLevel {

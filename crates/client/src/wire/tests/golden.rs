@@ -11,6 +11,7 @@ use bytes::{Bytes, BytesMut};
 use super::super::response::{Digest, Status, StatusMember};
 use super::super::*;
 use super::{encode_request, encode_response, encode_rows, frame, rows, unhex};
+use crate::wire::supervisor::{Committed, Piece, Supervise, Supervised, SupervisorAction};
 
 const MESSAGES: &str = include_str!("../testdata/messages.txt");
 
@@ -73,6 +74,16 @@ fn database_requests() -> Vec<(&'static str, Request)> {
     let pages = |pages| ImportAction::Pages { id: 258, first: 2, pages: Bytes::from_static(pages) };
     let finish = |digest| ImportAction::Finish { id: 258, target: target(false, true), digest };
     let remove = ScheduleAction::Remove(name(), "/backups".into());
+    let supervise =
+        |action| Request::Supervise(Supervise { supervisor: 258, databases: vec![name()], action });
+    let piece = Piece {
+        base: DatabaseVersion { database: 2, version: 3 },
+        page_count: 7,
+        digest: 6 << 64 | 5,
+        number: 4,
+        is_last: true,
+        pages: Bytes::from_static(b"\x01\0\0\0a page"),
+    };
     vec![
         ("> Catalog, create", catalog(CatalogAction::Create(name()))),
         ("> Catalog, drop", catalog(CatalogAction::Drop(name()))),
@@ -90,10 +101,20 @@ fn database_requests() -> Vec<(&'static str, Request)> {
             "> Watch",
             Request::Watch { database: 1, seen: DatabaseVersion { database: 2, version: 3 } },
         ),
+        ("> Supervise, take", supervise(SupervisorAction::Take { machine: "web-1".into() })),
+        ("> Supervise, renew", supervise(SupervisorAction::Renew)),
+        ("> Supervise, commit", supervise(SupervisorAction::Commit(piece))),
+        ("> Supervise, release", supervise(SupervisorAction::Release { alert: "differs".into() })),
         ("> Schedule, list", Request::Schedule(ScheduleAction::List)),
         ("> Schedule, add", Request::Schedule(ScheduleAction::Add(schedule()))),
         ("> Schedule, remove", Request::Schedule(remove)),
     ]
+}
+
+fn supervised() -> Supervised {
+    let at = DatabaseVersion { database: 2, version: 3 };
+    let databases = vec![Committed { at, page_size: 4096, digest: 6 << 64 | 5 }];
+    Supervised { must_hand_over: true, databases }
 }
 
 fn schedule() -> Schedule {
@@ -296,6 +317,7 @@ fn responses() -> Vec<(&'static str, Response, Dialect)> {
         ("< ImportOk", Response::ImportOk { id: 258, pages: 3 }, now),
         ("< WatchOk", Response::WatchOk(DatabaseVersion { database: 2, version: 3 }), now),
         ("< SchedulesOk", Response::SchedulesOk(schedules()), now),
+        ("< SuperviseOk", Response::SuperviseOk(supervised()), now),
     ]
 }
 

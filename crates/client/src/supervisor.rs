@@ -1,0 +1,65 @@
+//! Sends the requests of a supervisor (`quire run`), one after the other on one connection.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::retry::attempt::{Effect, unexpected};
+use crate::retry::op::Op;
+use crate::transport::pool::Lent;
+use crate::wire::supervisor::{Supervise, Supervised};
+use crate::wire::{Request, Response};
+use crate::{Client, DriverError};
+
+/// A connection to the leader that no other call uses.
+pub struct SupervisorConnection {
+    client: Client,
+    lent: Option<Lent>,
+}
+
+debug_fields!(SupervisorConnection {});
+
+impl SupervisorConnection {
+    /// It connects with its first request.
+    pub fn new(client: Client) -> SupervisorConnection {
+        SupervisorConnection { client, lent: None }
+    }
+
+    /// True if the last request has succeeded. Only then may the next one be large, or continue a
+    /// commit.
+    pub fn is_open(&self) -> bool {
+        self.lent.is_some()
+    }
+
+    /// Sends a request once if the connection is open. Otherwise searches for the leader, and
+    /// repeats the request as needed.
+    pub async fn send(
+        &mut self,
+        request: Supervise,
+        within: Duration,
+    ) -> Result<Supervised, DriverError> {
+        let (request, deadline) = (Request::Supervise(request), Instant::now() + within);
+        let (lent, response) = match self.lent.take() {
+            Some(mut lent) => {
+                let asked = async { lent.get()?.request(&request, deadline).await };
+                let response = asked.await;
+                let lost = |cause: &str| DriverError::OutcomeUnknown { cause: cause.to_owned() };
+                (lent, response.map_err(|fault| lost(fault.cause()))?)
+            }
+            None => {
+                let call = self.client.call(Effect::Read, deadline);
+                self.client.inner.run(call, &Op::Plain(request)).await?
+            }
+        };
+        match response {
+            Response::SuperviseOk(answer) => {
+                self.lent = Some(lent);
+                Ok(answer)
+            }
+            Response::Failure { code, message } => {
+                Err(DriverError::Sqlite { code, message: message.to_string() })
+            }
+            _ => Err(unexpected("no answer for a supervisor")),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The output barrier: decides when the program's paused calls go on.
+//!
+//! - Output goes on at once if all files are synced. Otherwise it waits for a sync that begins later.
+//! - `ftruncate` ends a complete checkpoint, after which SQLite may overwrite its WAL. It waits only
+//!   for a capture. If it waited for the cluster, other writers would let the WAL grow without end.
+//!
+//! Each kind has a thread, and each listener has one that never waits for them. The queues hold at
+//! most one call for each thread of the program.
+//!
+//! *Invariant*: output goes on only while the lease lasts.
+
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use futures::future::try_join_all;
+use tokio::sync::oneshot;
+
+use quire_client::SupervisorConnection;
+
+use crate::kernel::{Call, Listener};
+use crate::lease::{Lease, Supervisor};
+use crate::sync::SyncedFile;
+
+/// A commit that no output follows is sent after this time.
+const SYNC_EVERY: Duration = Duration::from_millis(20);
+
+pub(crate) struct Barrier {
+    pub lease: Arc<Lease>,
+    pub files: Vec<SyncedFile>,
+    waiting: Sender<Waiter>,
+    truncations: Sender<Call>,
+}
+
+/// One who waits for a sync.
+enum Waiter {
+    Output(Call),
+    Supervisor(oneshot::Sender<()>),
+}
+
+impl Barrier {
+    pub(crate) fn start(
+        supervisor: Supervisor,
+        lease: Arc<Lease>,
+        files: Vec<SyncedFile>,
+    ) -> Result<Arc<Barrier>> {
+        let ((waiting, waiters), (truncations, calls)) = (mpsc::channel(), mpsc::channel());
+        let barrier = Arc::new(Barrier { lease, files, waiting, truncations });
+        barrier.spawn("quire-sync", move |it| it.run_syncs(&supervisor, &waiters))?;
+        barrier.spawn("quire-capture", move |it| it.run_truncations(calls))?;
+        Ok(barrier)
+    }
+
+    /// Runs `work` on a new thread. Its error, or its panic, ends the lease.
+    pub(crate) fn spawn(
+        self: &Arc<Barrier>,
+        name: &str,
+        work: impl FnOnce(&Barrier) -> Result<()> + Send + 'static,
+    ) -> Result<()> {
+        let barrier = self.clone();
+        let run =
+            move || match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work(&barrier)))
+            {
+                Ok(Ok(())) => {}
+                Ok(Err(error)) => barrier.lease.end(error),
+                Err(_) => barrier.lease.end("a thread of the supervisor has failed"),
+            };
+        std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
+        Ok(())
+    }
+
+    /// Answers the calls of a filter, until no process has that filter any more.
+    pub(crate) fn answer(&self, listener: Listener) -> std::io::Result<()> {
+        let listener = Arc::new(listener);
+        // After the end of the lease nobody reads the queues, so the calls stay paused.
+        while let Some(call) = listener.receive()? {
+            if call.is_truncation {
+                let _ = self.truncations.send(call);
+            } else if self.files.iter().all(SyncedFile::is_synced) && self.lease.lasts() {
+                call.go_on();
+            } else {
+                let _ = self.waiting.send(Waiter::Output(call));
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until the cluster has all that the files have committed before the call.
+    pub(crate) async fn sync(&self) -> Result<()> {
+        let (tell, synced) = oneshot::channel();
+        let _ = self.waiting.send(Waiter::Supervisor(tell));
+        match synced.await {
+            Ok(()) => Ok(()),
+            Err(_) => Err(self.lease.ended().await.into()),
+        }
+    }
+
+    fn run_syncs(&self, supervisor: &Supervisor, waiters: &Receiver<Waiter>) -> Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let connect = |_| SupervisorConnection::new(supervisor.client.clone());
+        let mut connections: Vec<_> = self.files.iter().map(connect).collect();
+        loop {
+            let first = waiters.recv_timeout(SYNC_EVERY).ok();
+            let waiting: Vec<_> = first.into_iter().chain(waiters.try_iter()).collect();
+            if !self.lease.lasts() {
+                return Ok(());
+            }
+            let files = self.files.iter().zip(&mut connections);
+            let syncs = files.map(|(file, connection)| file.sync(supervisor, connection));
+            runtime.block_on(try_join_all(syncs))?;
+
+            for waiter in waiting.into_iter().take_while(|_| self.lease.lasts()) {
+                match waiter {
+                    Waiter::Output(call) => call.go_on(),
+                    Waiter::Supervisor(tell) => _ = tell.send(()),
+                }
+            }
+        }
+    }
+
+    fn run_truncations(&self, calls: Receiver<Call>) -> Result<()> {
+        for call in calls {
+            for it in &self.files {
+                it.capture.lock().advance(&it.file).with_context(|| it.label())?;
+            }
+            call.go_on();
+        }
+        Ok(())
+    }
+}

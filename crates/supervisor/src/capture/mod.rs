@@ -1,0 +1,217 @@
+//! Finds the pages that a file's commits have changed, and collects them for the next sync.
+//!
+//! The *definition* is to compare each page of one snapshot with its remembered hash. The *shortcut*
+//! is to read only the new frames of the WAL. It is taken only if those hold each commit since the
+//! last capture.
+//!
+//! *Invariant*: between two calls, the hashes are those of the file at the remembered header, and
+//! the spool has each page in which that differs from the last batch.
+
+mod file;
+mod snapshot;
+mod spool;
+#[cfg(test)]
+mod tests;
+pub mod wal;
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+
+use quire_store::pages::{PageNo, page_hash};
+
+pub(crate) use file::WalFile;
+pub(crate) use snapshot::Snapshot;
+pub(crate) use spool::Spool;
+use wal::Header;
+
+/// Bytes that are read at a time.
+const CHUNK_BYTES: usize = 1 << 20;
+
+/// Bytes of SQLite's header that are 2 in a file with a WAL, and 1 in the cluster.
+const VERSIONS: std::ops::Range<usize> = 18..20;
+
+/// The hash of each page of a database. An added page has 0 until its content is known.
+#[derive(Default)]
+pub(crate) struct Hashes {
+    of_pages: Vec<u128>,
+    /// XOR of them all.
+    pub digest: u128,
+}
+
+impl Hashes {
+    /// Reads a database that has no WAL.
+    pub(crate) fn of_file(path: &Path, page_size: usize) -> io::Result<Hashes> {
+        let (file, mut hashes) = (File::open(path)?, Hashes::default());
+        let count = file.metadata()?.len() / page_size as u64;
+        hashes.resize(count.try_into().map_err(io::Error::other)?);
+        read_pages(&file, page_size, hashes.count(), |number, page| {
+            hashes.set(number, page);
+            Ok(())
+        })?;
+        Ok(hashes)
+    }
+
+    fn count(&self) -> PageNo {
+        self.of_pages.len() as PageNo
+    }
+
+    fn resize(&mut self, count: PageNo) {
+        self.digest =
+            self.of_pages.iter().skip(count as usize).fold(self.digest, |all, it| all ^ it);
+        self.of_pages.resize(count as usize, 0);
+    }
+
+    /// Returns true if the page has changed. Gives it the form that it has in the cluster.
+    fn set(&mut self, number: PageNo, page: &mut [u8]) -> bool {
+        let hash = hash_in_cluster(number, page);
+        let before = std::mem::replace(&mut self.of_pages[number as usize - 1], hash);
+        self.digest ^= before ^ hash;
+        before != hash
+    }
+}
+
+fn hash_in_cluster(number: PageNo, page: &mut [u8]) -> u128 {
+    if number == 1 {
+        page[VERSIONS].fill(1);
+    }
+    page_hash(number, page)
+}
+
+/// Gives each of the first `count` pages to `each`. Those beyond the file's end have only zeros.
+fn read_pages(
+    file: &File,
+    page_size: usize,
+    count: PageNo,
+    mut each: impl FnMut(PageNo, &mut [u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut chunk = vec![0; CHUNK_BYTES];
+    for first in (0..count).step_by(CHUNK_BYTES / page_size) {
+        let (start, mut filled) = (u64::from(first) * page_size as u64, 0);
+        while let more @ 1.. = file.read_at(&mut chunk[filled..], start + filled as u64)? {
+            filled += more;
+        }
+        chunk[filled..].fill(0);
+        for (index, page) in (first..count).zip(chunk.chunks_mut(page_size)) {
+            each(index + 1, page)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) struct Capture {
+    /// `None` before the first capture.
+    header: Option<Header>,
+    hashes: Hashes,
+    spool: Spool,
+    /// Where a large spool goes.
+    directory: PathBuf,
+}
+
+/// The pages that lead from the previous batch to the file at `header`.
+pub(crate) struct Batch {
+    pub header: Header,
+    pub page_count: PageNo,
+    pub digest: u128,
+    pub pages: Spool,
+}
+
+impl Capture {
+    /// `hashes` are those of the cluster's version.
+    pub(crate) fn new(hashes: Hashes, directory: &Path) -> Capture {
+        Capture { header: None, hashes, spool: Spool::new(directory), directory: directory.into() }
+    }
+
+    pub(crate) fn digest(&self) -> u128 {
+        self.hashes.digest
+    }
+
+    /// Captures all that the file has committed before the call. Returns the header after that.
+    pub(crate) fn advance(&mut self, file: &WalFile) -> Result<Header> {
+        let header = file.header()?;
+        let header = match self.read_frames(file, header)? {
+            true => header,
+            false => self.compare(&Snapshot::begin(file)?)?,
+        };
+        self.finish(file, header)
+    }
+
+    /// Captures all up to a new snapshot, and returns that.
+    pub(crate) fn advance_to_snapshot<'a>(&mut self, file: &'a WalFile) -> Result<Snapshot<'a>> {
+        let snapshot = Snapshot::begin(file)?;
+        if !self.read_frames(file, snapshot.header)? {
+            self.compare(&snapshot)?;
+        }
+        self.finish(file, snapshot.header).map(|_| snapshot)
+    }
+
+    pub(crate) fn take_batch(&mut self, file: &WalFile) -> Result<Batch> {
+        let header = self.advance(file)?;
+        let pages = std::mem::replace(&mut self.spool, Spool::new(&self.directory));
+        Ok(Batch { header, page_count: self.hashes.count(), digest: self.hashes.digest, pages })
+    }
+
+    /// What was read counts only if SQLite still uses the same three files.
+    fn finish(&mut self, file: &WalFile, header: Header) -> Result<Header> {
+        file.check_in_place()?;
+        Ok(*self.header.insert(header))
+    }
+
+    /// The shortcut. Returns false if the WAL no longer has each commit up to `now`. Any frame may
+    /// then have been taken for a page, which [`Capture::compare`] corrects.
+    fn read_frames(&mut self, file: &WalFile, now: Header) -> Result<bool> {
+        let Some(before) = self.header else { return Ok(false) };
+        if before == now {
+            return Ok(true);
+        }
+        let commits = now.commits_since(&before);
+        let is_same_log = now.salt() == before.salt();
+        let first = if is_same_log { before.frames() } else { 0 };
+        // To go on could make the cluster lose what the file has lost.
+        ensure!(commits >= 0 && first <= now.frames(), "SQLite has rebuilt the index of its WAL");
+
+        let known = self.hashes.count();
+        if first < now.frames() {
+            self.hashes.resize(now.page_count());
+        }
+        let (mut marks, mut previous) = (0, 0);
+        let is_whole = file.read_frames(first..now.frames(), now.salt(), |frame| {
+            if frame.page <= self.hashes.count() {
+                self.put(frame.page, frame.content)?;
+            }
+            // SQLite may repeat the last frame of a commit, to fill a sector. Too few marks are safe.
+            let index = frame.page as usize - 1;
+            let hash = self.hashes.of_pages.get(index).copied().unwrap_or_default();
+            let is_padding = std::mem::replace(&mut previous, hash) == hash;
+            marks += i32::from(frame.ends_commit && !is_padding);
+            Ok(())
+        })?;
+
+        // SQLite publishes a new salt before it overwrites a frame.
+        if file.header()?.salt() != now.salt() {
+            return Ok(false);
+        }
+        ensure!(is_whole, "its WAL lacks frames that SQLite has committed");
+        // SQLite never writes the page with its lock bytes.
+        for number in known + 1..=self.hashes.count() {
+            if self.hashes.of_pages[number as usize - 1] == 0 {
+                self.put(number, &mut vec![0; file.page_size])?;
+            }
+        }
+        Ok(is_same_log || marks == commits)
+    }
+
+    /// The definition. Returns the snapshot's header.
+    fn compare(&mut self, snapshot: &Snapshot<'_>) -> Result<Header> {
+        self.hashes.resize(snapshot.page_count);
+        snapshot.read_pages(|number, page| self.put(number, page))?;
+        Ok(snapshot.header)
+    }
+
+    fn put(&mut self, number: PageNo, page: &mut [u8]) -> io::Result<()> {
+        if self.hashes.set(number, page) { self.spool.put(number, page) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,308 @@
+//! A program's file and its neighbours, between two runs of the program.
+//!
+//! | name | content |
+//! |---|---|
+//! | `FILE` | the program's database, or a note while the supervisor waits |
+//! | `FILE-standby` | the copy of a waiting supervisor |
+//! | `FILE-supervised` | the [`State`], the supervisor's lock, and the owner and mode for `FILE` |
+//! | `FILE-old` | the last file that was in the way, as after a crash |
+//! | `FILE-differs` | the last file in which the guard has found a difference |
+//!
+//! *Invariant*: a file is removed only if the cluster's database has had its pages.
+
+use std::fmt;
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::os::unix::fs::{self as unix, FileExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use rustix::process::{FlockType, fcntl_getlk};
+
+use quire_client::Replica;
+use quire_client::wire::pull::Revision;
+
+use crate::Say;
+
+/// SQLite applies these to whichever database has their name.
+const SIDE_FILES: [&str; 3] = ["-wal", "-journal", "-shm"];
+
+/// SQLite refuses this. Without any file, it would make a new database, whose rows nobody keeps.
+const NOTE: &str = "This machine waits under `quire run`. The cluster has this database.\n";
+
+const LINKS_MAX: usize = 40;
+
+/// Fields of SQLite's header that a copy does not keep: the journal mode, and counters of changes.
+const NOT_COPIED: [std::ops::Range<usize>; 4] = [18..20, 24..28, 40..44, 92..100];
+
+pub(crate) fn beside(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+/// Follows links, as SQLite does before it names a WAL. The file itself may be missing.
+pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
+    let mut path = std::path::absolute(path)?;
+    for _ in 0..LINKS_MAX {
+        match path.read_link() {
+            Ok(target) => path = path.with_file_name("").join(target),
+            Err(_) => return Ok(path),
+        }
+    }
+    Err(rustix::io::Errno::LOOP.into())
+}
+
+/// What a supervisor has left at `FILE`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum State {
+    /// No database. One that is there is the user's.
+    Waiting,
+    /// A file that may have commits which were never acknowledged.
+    Running {
+        /// That of its [`Revision`].
+        history: u64,
+        /// Names the socket for joined commands.
+        socket: u64,
+    },
+    /// A file with these pages, unless somebody has changed it since.
+    Ended(Revision),
+}
+
+impl State {
+    pub fn parse(text: &str) -> Option<State> {
+        let number = |digits| u64::from_str_radix(digits, 16).ok();
+        match text.split_whitespace().collect::<Vec<_>>()[..] {
+            [] | ["1", "waiting", ..] => Some(State::Waiting),
+            ["1", "running", history, socket, ..] => {
+                Some(State::Running { history: number(history)?, socket: number(socket)? })
+            }
+            ["1", "ended", revision, ..] => Revision::parse(revision).map(State::Ended),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn of(file: &Path) -> io::Result<State> {
+        let text = fs::read_to_string(beside(file, "-supervised"))?;
+        let unknown = || io::Error::other("a later version of Quire has supervised this file");
+        State::parse(&text).ok_or_else(unknown)
+    }
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            State::Waiting => writeln!(f, "1 waiting"),
+            State::Running { history, socket } => {
+                writeln!(f, "1 running {history:016x} {socket:016x}")
+            }
+            State::Ended(revision) => writeln!(f, "1 ended {revision}"),
+        }
+    }
+}
+
+pub(crate) struct Files {
+    pub path: PathBuf,
+    state: File,
+    say: Say,
+}
+
+impl Files {
+    /// Fails if another supervisor has the file.
+    pub(crate) fn lock(path: &Path, say: Say) -> Result<Files> {
+        let path = resolve(path)?;
+        let directory = path.parent().filter(|_| !path.is_dir()).context("this is a directory")?;
+        fs::create_dir_all(directory)?;
+
+        let named = beside(&path, "-supervised");
+        let is_new = !named.exists();
+        let state =
+            OpenOptions::new().read(true).write(true).create(true).truncate(false).open(&named)?;
+        ensure!(
+            state.try_lock().is_ok(),
+            "another `quire run` has this file: use --join to run a command beside its program"
+        );
+        if let Ok(file) = path.metadata() {
+            give_access(&named, &file, 0o777)?;
+        } else if is_new {
+            give_access(&named, &directory.metadata()?, 0o664)?;
+        }
+        File::open(directory)?.sync_all()?;
+        Ok(Files { path, state, say })
+    }
+
+    pub(crate) fn standby(&self) -> PathBuf {
+        beside(&self.path, "-standby")
+    }
+
+    pub(crate) fn set_state(&self, state: State) -> io::Result<()> {
+        let text = state.to_string();
+        self.state.write_all_at(text.as_bytes(), 0)?;
+        self.state.set_len(text.len() as u64)?;
+        self.state.sync_data()
+    }
+
+    /// Names a process that has the file open in SQLite, if its locks show one.
+    pub(crate) fn user(&self) -> Option<String> {
+        let lock =
+            fcntl_getlk(File::open(&self.path).ok()?, &FlockType::WriteLock.into()).ok()??;
+        Some(
+            lock.pid
+                .map_or("another process".into(), |it| format!("process {}", it.as_raw_nonzero())),
+        )
+    }
+
+    fn has_database(&self) -> bool {
+        let is_note = || fs::read(&self.path).is_ok_and(|bytes| bytes == NOTE.as_bytes());
+        self.path.metadata().is_ok_and(|file| file.len() != NOTE.len() as u64 || !is_note())
+    }
+
+    /// Begins the standby's copy with the file of a clean end, which saves its download.
+    pub(crate) fn seed_standby(&self) -> Result<()> {
+        if let State::Ended(revision) = State::of(&self.path)?
+            && self.has_database()
+        {
+            self.apply_side_files()?;
+            fs::copy(&self.path, self.standby())?;
+            Replica::adopt(&self.standby(), revision, &self.standby())?;
+        }
+        Ok(())
+    }
+
+    /// Puts the note in the place of the file. The standby's copy had the revision `seeded` at first,
+    /// and has that of the cluster `now`. Fails if the file may have rows that the user wants.
+    pub(crate) fn clear(
+        &self,
+        database: &str,
+        seeded: Option<Revision>,
+        now: Revision,
+    ) -> Result<()> {
+        // Another history follows a restore. But an empty database is not the one that had this file.
+        let is_known = |history| history == now.history || now.version > 0;
+        match State::of(&self.path)? {
+            _ if !self.has_database() => {}
+            State::Running { history, .. } if is_known(history) => {}
+            State::Ended(left) if seeded == Some(left) && is_known(left.history) => {
+                if left.history == now.history && left.version <= now.version {
+                    fs::remove_file(&self.path)?;
+                }
+            }
+            _ => self.remove_if_equal(database)?,
+        }
+        self.make_room()?;
+        self.set_state(State::Waiting)?;
+        Ok(fs::write(&self.path, NOTE).and_then(|()| self.give_access_to(&self.path))?)
+    }
+
+    /// Removes a user's file if the standby's copy is equal to it, as after an import.
+    fn remove_if_equal(&self, database: &str) -> Result<()> {
+        self.apply_side_files()?;
+        ensure!(
+            self.path.metadata()?.len() == 0 || have_equal_pages(&self.path, &self.standby())?,
+            "the file differs from the database {database} of the cluster. To run with the \
+             cluster's rows, move the file away. To give up the cluster's rows, also those that \
+             other machines have written since, use `quire import --replace {database} {}`",
+            self.path.display()
+        );
+        Ok(fs::remove_file(&self.path)?)
+    }
+
+    fn make_room(&self) -> io::Result<()> {
+        if let Some(kept) = self.set_aside("-old")? {
+            (self.say)(&format!(
+                "the cluster's rows replace the file, which is kept as {}",
+                kept.display()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Lets SQLite make the file whole, and remove its WAL or journal.
+    fn apply_side_files(&self) -> Result<()> {
+        let connection = rusqlite::Connection::open(&self.path)?;
+        Ok(connection.pragma_query(None, "schema_version", |_| Ok(()))?)
+    }
+
+    /// Moves `FILE` with its side files to another name, which it returns. Replaces an earlier one.
+    pub(crate) fn set_aside(&self, suffix: &str) -> io::Result<Option<PathBuf>> {
+        let kept = self.has_database().then(|| beside(&self.path, suffix));
+        for end in SIDE_FILES {
+            let side = beside(&self.path, end);
+            match kept.as_ref().map(|kept| beside(kept, end)) {
+                Some(new) if side.exists() => fs::rename(side, new)?,
+                Some(stale) => remove_if_there(&stale)?,
+                None => remove_if_there(&side)?,
+            }
+        }
+        kept.iter().try_for_each(|kept| fs::rename(&self.path, kept))?;
+        Ok(kept)
+    }
+
+    /// Makes the standby's copy the program's file.
+    pub(crate) fn install(&self, copy: Replica, running: State) -> Result<()> {
+        self.make_room()?;
+        self.set_state(running)?;
+        copy.move_out(&self.path)?;
+        Ok(self.give_access_to(&self.path)?)
+    }
+
+    /// Gives a file the owner and the mode that `FILE` has had.
+    fn give_access_to(&self, path: &Path) -> io::Result<()> {
+        give_access(path, &self.state.metadata()?, 0o777)
+    }
+}
+
+fn give_access(path: &Path, like: &Metadata, mask: u32) -> io::Result<()> {
+    // Only root may give a file away, and only its owner may change its mode.
+    let _ = unix::chown(path, Some(like.uid()), Some(like.gid()));
+    match fs::set_permissions(path, Permissions::from_mode(like.mode() & mask)) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        set => set,
+    }
+}
+
+fn remove_if_there(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+fn have_equal_pages(one: &Path, other: &Path) -> io::Result<bool> {
+    if one.metadata()?.len() != other.metadata()?.len() {
+        return Ok(false);
+    }
+    let open = |path| -> io::Result<_> {
+        let (mut file, mut header) = (File::open(path)?, [0; 100]);
+        file.read_exact(&mut header)?;
+        NOT_COPIED.into_iter().for_each(|field| header[field].fill(0));
+        Ok(BufReader::with_capacity(1 << 20, io::Cursor::new(header).chain(file)))
+    };
+    let (mut one, mut other) = (open(one)?, open(other)?);
+    loop {
+        let (ours, theirs) = (one.fill_buf()?, other.fill_buf()?);
+        let bytes = ours.len().min(theirs.len());
+        if bytes == 0 || ours[..bytes] != theirs[..bytes] {
+            return Ok(bytes == 0);
+        }
+        one.consume(bytes);
+        other.consume(bytes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_stored_state_is_read_and_written_again() {
+        let sample = include_str!("../../../cluster-tests/data/supervised-state-1.txt");
+        let states: Vec<_> = sample.lines().map(|line| State::parse(line).unwrap()).collect();
+        let revision =
+            Revision { history: 0x3af0_bf3e_3249_e19a, version: 812, digest: 6 << 64 | 5 };
+        let running = State::Running { history: revision.history, socket: 258 };
+        assert_eq!(states, [State::Waiting, running, State::Ended(revision)]);
+        assert_eq!(states.iter().map(State::to_string).collect::<String>(), sample);
+        assert_eq!(State::parse("2 running"), None);
+    }
+}

@@ -1,0 +1,214 @@
+//! The life of a supervisor. It takes the lease at most once, and then ends with its program.
+//!
+//! 1. Keep copies, and wait for the lease.
+//! 2. Put the copies in place, as the program's files.
+//! 3. Run the command that comes before. Nothing of it is sent unless it succeeds.
+//! 4. Sync, and run the program under the barrier.
+//! 5. End all its processes, sync, compare, and release the lease.
+//!
+//! *Invariant*: the lease is released only when no output can pass any more.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+
+use quire_base::{DatabaseName, Randomness as _, SplitMix};
+use quire_client::wire::supervisor::{Committed, SupervisorAction};
+use quire_client::{Client, Replica};
+
+use crate::barrier::Barrier;
+use crate::capture::Hashes;
+use crate::files::{Files, State};
+use crate::joined::JoinedCommands;
+use crate::kernel::Listener;
+use crate::lease::{Lease, Supervisor};
+use crate::process::{self, Child, FilteredThread};
+use crate::standby::{Standby, Taken};
+use crate::sync::{Installed, SyncedFile};
+use crate::unopened::Unopened;
+use crate::{Say, Settings, Signals, Stopped, guard};
+
+/// Time that the program has to end at a handover.
+const HANDOVER_GRACE: Duration = Duration::from_secs(10);
+
+/// As a shell has it.
+const EXIT_NOT_STARTED: u8 = 127;
+
+struct Primary {
+    settings: Settings,
+    supervisor: Supervisor,
+    files: Vec<Files>,
+    lease: Arc<Lease>,
+    signals: Signals,
+    say: Say,
+    /// `None` until the files are synced.
+    barrier: Option<Arc<Barrier>>,
+}
+
+enum End {
+    /// With the exit code of the program, or of the command before it.
+    Exited(u8),
+    HandedOver,
+    /// The program uses another file.
+    Mistaken(anyhow::Error),
+    /// The guard has found a difference in the file with this index.
+    Differs(usize),
+}
+
+/// Runs the program when this machine gets the lease, and returns its exit code. After the error
+/// [`Stopped`], a service manager should run it again.
+pub async fn run(client: Client, settings: Settings, mut signals: Signals, say: Say) -> Result<u8> {
+    let (filtered, listener) = FilteredThread::start()?;
+    let lock = |(_, path): &(_, std::path::PathBuf)| {
+        Files::lock(path, say).with_context(|| path.display().to_string())
+    };
+    let files = settings.files.iter().map(lock).collect::<Result<Vec<_>>>()?;
+    let supervisor =
+        Supervisor::new(client, settings.files.iter().map(|it| it.0.clone()).collect());
+
+    let taken = tokio::select! {
+        biased;
+        () = signals.asked_to_end() => return Ok(0),
+        taken = Standby::new(&supervisor, &files, say).take_lease(&settings.machine) => taken?,
+    };
+    let lease = Lease::keep(&supervisor, taken.asked, &taken.answer);
+    let mut primary =
+        Primary { settings, supervisor, files, lease: lease.clone(), signals, say, barrier: None };
+    let end = lease.during(primary.run(taken, &filtered, listener)).await;
+    primary.finish(end).await
+}
+
+impl Primary {
+    async fn run(
+        &mut self,
+        taken: Taken,
+        filtered: &FilteredThread,
+        listener: Listener,
+    ) -> Result<End> {
+        let (mut installed, socket) = (Vec::new(), SplitMix::from_system().next_u64());
+        for ((files, copy), committed) in
+            self.files.iter().zip(taken.copies).zip(taken.answer.databases)
+        {
+            let file = install(files, copy, committed, socket).await;
+            installed.push(file.with_context(|| files.path.display().to_string())?);
+        }
+        if let code @ 1.. = self.run_before().await? {
+            (self.say)("the command of --before has failed, so none of its changes is kept");
+            return Ok(End::Exited(code));
+        }
+
+        let synced = installed.into_iter().map(SyncedFile::open).collect::<Result<_>>()?;
+        let barrier = Barrier::start(self.supervisor.clone(), self.lease.clone(), synced)?;
+        self.barrier = Some(barrier.clone());
+        barrier.sync().await?;
+        barrier.spawn("quire-barrier", move |barrier| Ok(barrier.answer(listener)?))?;
+
+        let joined = JoinedCommands::admit(socket, &barrier)?;
+        let end = self.run_program(&barrier, filtered, &joined).await?;
+        if let End::Differs(_) = end {
+            return Ok(end);
+        }
+        barrier.sync().await?;
+        Ok(guard::compare(&barrier).await?.map_or(end, End::Differs))
+    }
+
+    async fn run_before(&mut self) -> Result<u8> {
+        let Some(line) = self.settings.before.clone() else { return Ok(0) };
+        let shell = Child::spawn(&["/bin/sh".into(), "-c".into(), line])?;
+        let code = shell.wait(&mut self.signals).await?;
+        process::kill_descendants().map(|()| code)
+    }
+
+    async fn run_program(
+        &mut self,
+        barrier: &Arc<Barrier>,
+        filtered: &FilteredThread,
+        joined: &JoinedCommands,
+    ) -> Result<End> {
+        let mut unopened = Unopened::watch(&self.files);
+        (self.say)("this machine has the lease, and starts the program");
+        let program = match filtered.spawn(&self.settings.command).await {
+            Ok(program) => program,
+            Err(error) => {
+                (self.say)(&format!("{error:#}"));
+                return Ok(End::Exited(EXIT_NOT_STARTED));
+            }
+        };
+        let end = tokio::select! {
+            biased;
+            code = program.wait(&mut self.signals) => End::Exited(code?),
+            () = self.lease.handover.notified() => End::HandedOver,
+            index = guard::watch(barrier) => return index.map(End::Differs),
+            mistake = unopened.find_mistake(self.say) => End::Mistaken(mistake),
+        };
+        if let End::Exited(0) = end {
+            unopened.warn(self.say);
+        }
+        let end_program = async {
+            if let End::HandedOver | End::Mistaken(_) = end {
+                program.end(&mut self.signals, HANDOVER_GRACE).await?;
+            }
+            process::kill_descendants()
+        };
+        tokio::join!(end_program, joined.end()).0.map(|()| end)
+    }
+
+    async fn finish(self, end: Result<End>) -> Result<u8> {
+        self.lease.end("the program has ended");
+        process::kill_descendants()?;
+
+        let alert = match end {
+            Ok(End::Differs(index)) => self.keep_differing(&self.files[index])?,
+            _ => String::new(),
+        };
+        // If this fails, the next machine waits for the end of the lease.
+        let _ =
+            self.supervisor.ask(SupervisorAction::Release { alert: alert.as_str().into() }).await;
+
+        let code = match end? {
+            End::Exited(code) => Ok(code),
+            End::HandedOver => {
+                Err(Stopped("the program was handed over to another machine".into()).into())
+            }
+            End::Mistaken(error) => Err(error),
+            End::Differs(_) => return Err(Stopped(alert).into()),
+        };
+        for (files, synced) in self.files.iter().zip(self.barrier.iter().flat_map(|it| &it.files)) {
+            if let Some(revision) = synced.close()? {
+                files.set_state(State::Ended(revision))?;
+            }
+        }
+        code
+    }
+
+    /// Returns the alert.
+    fn keep_differing(&self, files: &Files) -> Result<String> {
+        let kept = files.set_aside("-differs")?.unwrap_or_default();
+        Ok(format!(
+            "something has changed {} on {} without SQLite. The program may have read wrong pages, so \
+             check the database for lost rows, and restore it if needed. The file is kept as {}",
+            files.path.display(),
+            self.settings.machine,
+            kept.display()
+        ))
+    }
+}
+
+/// Brings the copy up to date, and makes it the program's file.
+async fn install(
+    files: &Files,
+    copy: Replica,
+    committed: Committed,
+    socket: u64,
+) -> Result<Installed> {
+    copy.sync().await.map_err(|error| Stopped(error.to_string()))?;
+    let name = DatabaseName::new(copy.database().name())?;
+    let history = copy.revision().map_or(0, |revision| revision.history);
+    files.install(copy, State::Running { history, socket })?;
+
+    let hashes = Hashes::of_file(&files.path, committed.page_size as usize)?;
+    let why = "the copy differs from the cluster's database, which may just have been replaced";
+    ensure!(hashes.digest == committed.digest, Stopped(why.into()));
+    Ok(Installed { name, path: files.path.clone(), committed, history, hashes })
+}

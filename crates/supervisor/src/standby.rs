@@ -1,0 +1,132 @@
+//! A supervisor without the lease: it keeps a copy of each database, and asks for the lease.
+//!
+//! *Invariant*: it asks only with a copy, and while no process has a file open. So it does not keep
+//! the lease from a machine that could start the program sooner.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow};
+use futures::future::join_all;
+use tokio::time::sleep;
+
+use quire_client::wire::code;
+use quire_client::wire::supervisor::{Supervised, SupervisorAction};
+use quire_client::{DriverError, Replica};
+
+use crate::Say;
+use crate::files::Files;
+use crate::lease::{self, Supervisor, is_final};
+
+const ASK_EVERY: Duration = Duration::from_millis(200);
+const COPY_EVERY: Duration = Duration::from_secs(1);
+
+/// Longest silence during the download of a copy.
+const COPY_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(crate) struct Standby<'a> {
+    supervisor: &'a Supervisor,
+    files: &'a [Files],
+    say: Say,
+    /// The start of the last reason that was told. Its rest may change with each attempt.
+    told: String,
+}
+
+/// The lease, with the copies that may become the program's files.
+pub(crate) struct Taken {
+    /// When it was asked for.
+    pub asked: Duration,
+    pub answer: Supervised,
+    pub copies: Vec<Replica>,
+}
+
+impl<'a> Standby<'a> {
+    pub(crate) fn new(supervisor: &'a Supervisor, files: &'a [Files], say: Say) -> Standby<'a> {
+        Standby { supervisor, files, say, told: String::new() }
+    }
+
+    pub(crate) async fn take_lease(mut self, machine: &str) -> Result<Taken> {
+        self.check_supervised().await?;
+        self.outwait_users().await;
+        let mut copies = Vec::new();
+        for (files, name) in self.files.iter().zip(&self.supervisor.databases) {
+            let copy = self.make_copy(files, name.as_str()).await;
+            copies.push(copy.with_context(|| files.path.display().to_string())?);
+        }
+
+        let follow = async {
+            loop {
+                sleep(COPY_EVERY).await;
+                // A copy that is behind only delays the start.
+                join_all(copies.iter().map(Replica::sync)).await;
+            }
+        };
+        let (asked, answer) = tokio::select! {
+            biased;
+            taken = self.ask_until_granted(machine) => taken?,
+            never = follow => never,
+        };
+        Ok(Taken { asked, answer, copies })
+    }
+
+    /// A renewal is always refused here, and the refusal shows a wrong name, role or setting.
+    async fn check_supervised(&mut self) -> Result<()> {
+        loop {
+            match self.supervisor.ask(SupervisorAction::Renew).await {
+                Ok(_) | Err(DriverError::Sqlite { code: code::FENCED, .. }) => return Ok(()),
+                Err(error) => self.outwait(error).await?,
+            }
+        }
+    }
+
+    async fn make_copy(&mut self, files: &Files, name: &str) -> Result<Replica> {
+        files.seed_standby()?;
+        let database = self.supervisor.client.database(name).timeout(COPY_TIMEOUT);
+        let copy = Replica::open(database, files.standby()).await?;
+        let seeded = copy.revision();
+        while let Err(error) = copy.sync().await {
+            self.outwait(error).await?;
+        }
+        files.clear(name, seeded, copy.revision().context("the copy has no revision")?)?;
+        Ok(copy)
+    }
+
+    async fn ask_until_granted(&mut self, machine: &str) -> Result<(Duration, Supervised)> {
+        loop {
+            self.outwait_users().await;
+            let asked = lease::now();
+            match self.supervisor.ask(SupervisorAction::Take { machine: machine.into() }).await {
+                Ok(answer) => return Ok((asked, answer)),
+                Err(error) => self.outwait(error).await?,
+            }
+        }
+    }
+
+    async fn outwait_users(&mut self) {
+        while let Some((files, user)) = self.files.iter().find_map(|it| Some((it, it.user()?))) {
+            self.wait(&format!("{user} has {} open", files.path.display())).await;
+        }
+    }
+
+    /// Waits a moment if a later attempt may succeed. Fails otherwise.
+    async fn outwait(&mut self, error: DriverError) -> Result<()> {
+        match error {
+            DriverError::Sqlite { code: code::PARSE, .. } => {
+                return Err(anyhow!("the cluster runs a version before 0.18: upgrade it first"));
+            }
+            DriverError::Invalid(_) => return Err(error.into()),
+            error if is_final(&error) => return Err(error.into()),
+            DriverError::Sqlite { message, .. } => self.wait(&message).await,
+            error => self.wait(&format!("the cluster does not answer: {error}")).await,
+        }
+        Ok(())
+    }
+
+    async fn wait(&mut self, why: &str) {
+        let start = why.split(':').next().unwrap_or(why);
+        if self.told != start {
+            start.clone_into(&mut self.told);
+            (self.say)(&format!("waiting: {why}"));
+        }
+        sleep(ASK_EVERY).await;
+    }
+}

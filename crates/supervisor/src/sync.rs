@@ -1,0 +1,138 @@
+//! A *sync* sends all that a file has committed to the cluster, as one commit.
+//!
+//! *Invariant*: the header that counts as sent is one whose pages a quorum has.
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, bail};
+use parking_lot::Mutex;
+
+use quire_base::DatabaseName;
+use quire_base::limits::SUPERVISOR_LEASE;
+use quire_client::wire::pull::Revision;
+use quire_client::wire::supervisor::{Committed, Piece, SupervisorAction};
+use quire_client::{DriverError, SupervisorConnection};
+
+use crate::capture::wal::Header;
+use crate::capture::{Batch, Capture, Hashes, WalFile};
+use crate::lease::{Supervisor, is_final};
+
+/// Time limit of a piece. The last one gets more for each byte of the commit.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(15);
+const COMMITTED_BYTES_PER_SECOND_MIN: u64 = 1 << 20;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// A file with the pages that the cluster has committed, which no program has opened yet.
+pub(crate) struct Installed {
+    pub name: DatabaseName,
+    pub path: PathBuf,
+    pub committed: Committed,
+    /// That of its [`Revision`].
+    pub history: u64,
+    pub hashes: Hashes,
+}
+
+/// A file whose commits go to a database of the cluster.
+pub(crate) struct SyncedFile {
+    name: DatabaseName,
+    history: u64,
+    pub file: WalFile,
+    pub capture: Mutex<Capture>,
+    /// The header of the last ended sync, and the cluster's version after it.
+    sent: Mutex<(Option<Header>, Committed)>,
+}
+
+impl SyncedFile {
+    pub(crate) fn open(installed: Installed) -> Result<SyncedFile> {
+        let Installed { name, path, committed, history, hashes } = installed;
+        let file = WalFile::open(&path, committed.page_size as usize);
+        let file = file.with_context(|| path.display().to_string())?;
+        let capture = Mutex::new(Capture::new(hashes, &path.with_file_name("")));
+        Ok(SyncedFile { name, file, capture, history, sent: Mutex::new((None, committed)) })
+    }
+
+    /// True if the cluster has all that the file has committed.
+    pub(crate) fn is_synced(&self) -> bool {
+        let header = self.file.peek_header();
+        header.is_some() && header == self.sent.lock().0 && self.file.check_in_place().is_ok()
+    }
+
+    /// Returns the revision of the file, if that is synced and no other process has it open.
+    pub(crate) fn close(&self) -> Result<Option<Revision>> {
+        let is_closed = self.is_synced() && self.file.close()?;
+        let Committed { at, digest, .. } = self.committed();
+        Ok(is_closed.then_some(Revision { history: self.history, version: at.version, digest }))
+    }
+
+    fn committed(&self) -> Committed {
+        self.sent.lock().1
+    }
+
+    /// Names the file in an error.
+    pub(crate) fn label(&self) -> String {
+        self.file.path().display().to_string()
+    }
+
+    pub(crate) async fn sync(
+        &self,
+        supervisor: &Supervisor,
+        connection: &mut SupervisorConnection,
+    ) -> Result<()> {
+        let mut batch = self.capture.lock().take_batch(&self.file).with_context(|| self.label())?;
+        let mut committed = self.committed();
+        let mut failing_since = None;
+        while committed.digest != batch.digest {
+            let failure = match self.send(&mut batch, supervisor, connection).await {
+                Ok(Some(now)) => {
+                    committed = now;
+                    break;
+                }
+                Ok(None) => anyhow::anyhow!("its leader has changed"),
+                Err(error) if error.downcast_ref().is_none_or(is_final) => return Err(error),
+                Err(error) => error,
+            };
+            if failing_since.get_or_insert_with(Instant::now).elapsed() > SUPERVISOR_LEASE {
+                bail!("the cluster takes no commits of {}: {failure}", self.name);
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        *self.sent.lock() = (Some(batch.header), committed);
+        Ok(())
+    }
+
+    /// Sends the batch once. Returns the cluster's version, if that is the result of the batch.
+    async fn send(
+        &self,
+        batch: &mut Batch,
+        supervisor: &Supervisor,
+        connection: &mut SupervisorConnection,
+    ) -> Result<Option<Committed>> {
+        let (base, is_open) = (self.committed().at, connection.is_open());
+        let (page_count, digest) = (batch.page_count, batch.digest);
+        let empty = Piece { base, page_count, digest, ..Piece::default() };
+        let longer = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
+        let mut send = async |piece: Piece| -> Result<_, DriverError> {
+            let within = if piece.is_last { PIECE_TIMEOUT + longer } else { PIECE_TIMEOUT };
+            let action = SupervisorAction::Commit(piece);
+            let request = supervisor.request(std::slice::from_ref(&self.name), action);
+            let now = connection.send(request, within).await?.databases.pop();
+            Ok(now.filter(|now| (now.at.version, now.digest) == (base.version + 1, digest)))
+        };
+
+        // An empty piece finds the leader, and learns if an earlier attempt has succeeded.
+        if !is_open && let Some(committed) = send(empty.clone()).await? {
+            return Ok(Some(committed));
+        }
+        let mut number = 0;
+        loop {
+            let (pages, is_last) = batch.pages.piece(number)?;
+            let committed = send(Piece { number, is_last, pages, ..empty.clone() }).await?;
+            if is_last || committed.is_some() {
+                return Ok(committed);
+            }
+            number += 1;
+        }
+    }
+}

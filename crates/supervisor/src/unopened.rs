@@ -1,0 +1,91 @@
+//! Notices a program that does not use the files which were named, as after a typing error. Nothing
+//! of it would be kept.
+
+use std::fs;
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Error, anyhow};
+use rustix::fs::inotify::{self, CreateFlags, WatchFlags};
+
+use crate::files::{Files, beside};
+use crate::{Say, process};
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// Some programs open their file only for their first request, so after this many looks it is still
+/// only a warning.
+const LOOKS: u32 = 120;
+
+pub(crate) struct Unopened {
+    /// Each file, with a watch on its index. SQLite opens that once in each process, and this process
+    /// has done so before.
+    watched: Vec<(PathBuf, OwnedFd)>,
+    named: Vec<PathBuf>,
+}
+
+impl Unopened {
+    /// A file for which the kernel gives no watch counts as opened.
+    pub(crate) fn watch(all: &[Files]) -> Unopened {
+        let watch = |files: &Files| {
+            let events = inotify::init(CreateFlags::CLOEXEC).ok()?;
+            let flags = WatchFlags::OPEN | WatchFlags::ONESHOT;
+            inotify::add_watch(&events, beside(&files.path, "-shm"), flags).ok()?;
+            Some((files.path.clone(), events))
+        };
+        let named = all.iter().map(|files| files.path.clone()).collect();
+        Unopened { watched: all.iter().filter_map(watch).collect(), named }
+    }
+
+    /// Returns only if the program uses a file of the same name in another directory instead.
+    pub(crate) async fn find_mistake(&mut self, say: Say) -> Error {
+        for _ in 0..LOOKS {
+            tokio::time::sleep(LOOK_EVERY).await;
+            self.forget_opened();
+            if let Some((named, used)) = self.namesake() {
+                let (named, used) = (named.display(), used.display());
+                return anyhow!("the program uses {used}, and not {named}: name that file instead");
+            }
+        }
+        self.warn(say);
+        std::future::pending().await
+    }
+
+    /// Warns once, if no file has been opened.
+    pub(crate) fn warn(&mut self, say: Say) {
+        self.forget_opened();
+        if let Some((path, _)) = self.watched.first()
+            && self.watched.len() == self.named.len()
+        {
+            let path = path.display();
+            say(&format!(
+                "warning: the program has not opened {path}. If it uses another file, nothing is kept"
+            ));
+        }
+        self.watched.clear();
+    }
+
+    fn forget_opened(&mut self) {
+        self.watched.retain(|(_, events)| rustix::io::ioctl_fionread(events) == Ok(0));
+    }
+
+    fn namesake(&self) -> Option<(&Path, PathBuf)> {
+        if self.watched.is_empty() {
+            return None;
+        }
+        let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let descriptors = process::descendants()
+            .into_iter()
+            .flat_map(|pid| fs::read_dir(format!("/proc/{}/fd", pid.as_raw_nonzero())))
+            .flat_map(Iterator::flatten);
+        descriptors.map(|it| it.path()).find_map(|descriptor| {
+            let used = descriptor.read_link().ok()?;
+            let (named, _) = self.watched.iter().find(|it| it.0.file_name() == used.file_name())?;
+            let found = inode(&descriptor)?;
+            let is_other = self.named.iter().all(|path| inode(path).is_some_and(|it| it != found));
+            is_other.then_some((named.as_path(), used))
+        })
+    }
+}

@@ -1,0 +1,114 @@
+//! The *supervised* databases, as the node's own database lists them. A program writes such a
+//! database in a file of its own, and its supervisor (`quire run`) sends the pages.
+//!
+//! *Invariant*: a session gets the write slot of a supervised database only to give it back.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+use parking_lot::Mutex;
+use rusqlite::ffi;
+
+use super::Databases;
+use crate::member::Failure;
+use crate::sqlite::{SqlError, Value};
+use quire_base::DatabaseName;
+
+pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS supervised(database TEXT PRIMARY KEY, \
+    supervisor INTEGER, machine TEXT, since_ms INTEGER, alert TEXT)";
+
+const READ: &str = "SELECT database, supervisor, machine, since_ms, alert FROM supervised";
+
+static SYSTEM: LazyLock<DatabaseName> = LazyLock::new(DatabaseName::system);
+
+/// The supervisor that has taken a database last, and has not released it.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Primary {
+    pub supervisor: u64,
+    pub machine: String,
+    /// Unix time at which it took the database.
+    pub since_ms: u64,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Supervision {
+    pub primary: Option<Primary>,
+    pub alert: Option<String>,
+}
+
+/// By the name of the database.
+pub(crate) type Supervisions = Arc<BTreeMap<String, Supervision>>;
+
+/// The rows that were read last, with the digest of the node's own database at that time.
+#[derive(Default)]
+pub(super) struct Cache(Mutex<(u128, Supervisions)>);
+
+impl Databases {
+    /// Returns the applied rows. Reads them once for each version of the node's own database.
+    pub(crate) async fn supervisions(&self) -> Result<Supervisions, Failure> {
+        let digest = self.shared.catalog.by_name(&SYSTEM).map_or(0, |it| it.applied().digest);
+        let cached = self.supervised.0.lock().clone();
+        match cached {
+            (of, rows) if of == digest => Ok(rows),
+            _ => Box::pin(self.read_supervisions(digest)).await,
+        }
+    }
+
+    /// The digest is taken first, so the rows are at least as new.
+    async fn read_supervisions(&self, digest: u128) -> Result<Supervisions, Failure> {
+        let system = self.find_database(&SYSTEM).ok_or(Failure::NotLeader)?;
+        let account = self.shared.memory.open_account();
+        let read = move || system.read_all(&account, READ);
+        let rows = self.shared.env.executor.blocking(read).await.ok_or(Failure::NotLeader)??;
+        let rows: Supervisions = Arc::new(rows.iter().filter_map(|row| parse(row)).collect());
+        *self.supervised.0.lock() = (digest, rows.clone());
+        Ok(rows)
+    }
+
+    /// Fails unless SQL may write to the database. The caller holds its write slot.
+    pub(crate) async fn check_takes_sql(&self, name: &DatabaseName) -> Result<(), Failure> {
+        if name.is_hidden() || !self.supervisions().await?.contains_key(name.as_str()) {
+            return Ok(());
+        }
+        let why = format!(
+            "the database {name} is supervised, so only its program writes to it: use `quire run \
+             --join` on the program's machine, or `quire supervised off {name}`"
+        );
+        Err(SqlError::new(ffi::SQLITE_READONLY, &why).into())
+    }
+}
+
+fn parse(row: &[Value]) -> Option<(String, Supervision)> {
+    use Value::{Integer, Text};
+    let [Text(name), supervisor, machine, since_ms, alert] = row else { return None };
+    let primary = match (supervisor, machine, since_ms) {
+        (Integer(supervisor), Text(machine), Integer(since_ms)) => Some(Primary {
+            supervisor: supervisor.cast_unsigned(),
+            machine: machine.to_string(),
+            since_ms: since_ms.cast_unsigned(),
+        }),
+        _ => None,
+    };
+    let alert = if let Text(alert) = alert { Some(alert.to_string()) } else { None };
+    Some((name.to_string(), Supervision { primary, alert }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::member::system::tests::{open_sample, rows};
+
+    #[test]
+    fn the_stored_sample_is_read() {
+        let connection = open_sample("supervised-1.sql");
+        connection.execute_batch(CREATE).unwrap();
+        let read: BTreeMap<_, _> =
+            rows(&connection, READ).iter().flat_map(|it| parse(it)).collect();
+
+        let machine = "web-1".to_owned();
+        let primary = Primary { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };
+        assert_eq!(read["shop"], Supervision { primary: Some(primary), alert: None });
+        let alert = Some("blog.db differs".to_owned());
+        assert_eq!(read["blog"], Supervision { primary: None, alert });
+    }
+}

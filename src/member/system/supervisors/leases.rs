@@ -1,0 +1,164 @@
+//! What a leader remembers of supervisors during its term: when each primary has renewed its lease,
+//! and who waits to follow it. A new leader counts each lease from the start of its term.
+//!
+//! *Invariant*: a lease that has run out is never renewed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+
+use crate::member::{Failure, Member};
+use quire_base::DatabaseName;
+use quire_base::limits::SUPERVISOR_LEASE;
+
+/// A waiting supervisor asks several times a second. It is forgotten after this much silence.
+const STANDBY_SILENCE_MAX: Duration = Duration::from_secs(2);
+
+/// Most waiting supervisors of a database that are remembered.
+const STANDBYS_MAX: usize = 16;
+
+#[derive(Default)]
+pub(crate) struct Leases(Mutex<OfTerm>);
+
+#[derive(Default)]
+pub(super) struct OfTerm {
+    term: u64,
+    began: Duration,
+    /// The time at which the lock was taken.
+    now: Duration,
+    by_database: BTreeMap<DatabaseName, Lease>,
+}
+
+#[derive(Default)]
+struct Lease {
+    /// The supervisor that has taken or renewed it last, and when.
+    renewed: Option<(u64, Duration)>,
+    standbys: Vec<Standby>,
+}
+
+pub(super) struct Standby {
+    supervisor: u64,
+    pub machine: String,
+    heard: Duration,
+    /// Set by a handover.
+    is_successor: bool,
+}
+
+impl Leases {
+    /// Fails unless the member leads in `term`.
+    pub(super) fn of(member: &Member, term: u64) -> Result<MappedMutexGuard<'_, OfTerm>, Failure> {
+        let mut leases = member.supervisor_leases.0.lock();
+        if member.leading_term()? != term {
+            return Err(Failure::NotLeader);
+        }
+        if leases.term != term {
+            *leases = OfTerm { term, began: member.leader.leads_since(), ..OfTerm::default() };
+        }
+        leases.now = member.env().clock.monotonic();
+        Ok(MutexGuard::map(leases, |leases| leases))
+    }
+}
+
+impl OfTerm {
+    /// True while the lease of `primary` lasts.
+    pub(super) fn lasts(&self, name: &DatabaseName, primary: u64) -> bool {
+        let since = match self.by_database.get(name).and_then(|lease| lease.renewed) {
+            Some((supervisor, at)) if supervisor == primary => at,
+            // Another supervisor has begun to take the database.
+            Some(_) => return false,
+            None => self.began,
+        };
+        self.now.saturating_sub(since) < SUPERVISOR_LEASE
+    }
+
+    pub(super) fn extend(&mut self, name: &DatabaseName, supervisor: u64) {
+        let lease = self.by_database.entry(name.clone()).or_default();
+        lease.renewed = Some((supervisor, self.now));
+        lease.standbys.retain(|standby| standby.supervisor != supervisor);
+    }
+
+    /// Only for a lease that has run out.
+    pub(super) fn forget(&mut self, name: &DatabaseName) {
+        self.by_database.remove(name);
+    }
+
+    pub(super) fn note_standby(&mut self, name: &DatabaseName, supervisor: u64, machine: &str) {
+        let (now, standbys) =
+            (self.now, &mut self.by_database.entry(name.clone()).or_default().standbys);
+        standbys.retain(|standby| standby.waits_at(now));
+        if let Some(known) = standbys.iter_mut().find(|it| it.supervisor == supervisor) {
+            known.heard = now;
+        } else if standbys.len() < STANDBYS_MAX {
+            let machine = machine.to_owned();
+            standbys.push(Standby { supervisor, machine, heard: now, is_successor: false });
+        }
+    }
+
+    pub(super) fn standbys(&self, name: &DatabaseName) -> impl Iterator<Item = &Standby> {
+        let standbys = self.by_database.get(name).into_iter().flat_map(|lease| &lease.standbys);
+        standbys.filter(|standby| standby.waits_at(self.now))
+    }
+
+    /// Returns the supervisor that a handover has chosen, as long as it waits.
+    pub(super) fn successor(&self, name: &DatabaseName) -> Option<u64> {
+        self.standbys(name).find(|it| it.is_successor).map(|it| it.supervisor)
+    }
+
+    /// Chooses the standby on `machine`, or else the one that has waited longest.
+    pub(super) fn choose_successor(&mut self, name: &DatabaseName, machine: Option<&str>) -> bool {
+        let fits = |standby: &&Standby| machine.is_none_or(|it| it == standby.machine);
+        let Some(chosen) = self.standbys(name).find(fits).map(|it| it.supervisor) else {
+            return false;
+        };
+        // The successor may have further databases, which an earlier handover has named.
+        let waits_here =
+            |lease: &&mut Lease| lease.standbys.iter().any(|it| it.supervisor == chosen);
+        for standby in
+            self.by_database.values_mut().filter(waits_here).flat_map(|it| &mut it.standbys)
+        {
+            standby.is_successor = standby.supervisor == chosen;
+        }
+        true
+    }
+}
+
+impl Standby {
+    fn waits_at(&self, now: Duration) -> bool {
+        now.saturating_sub(self.heard) < STANDBY_SILENCE_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn a_lease_counts_from_the_term_or_its_renewal_and_ends_when_another_one_takes() {
+        let shop = DatabaseName::new("shop").unwrap();
+        let mut leases = OfTerm { began: 100 * SECOND, now: 109 * SECOND, ..OfTerm::default() };
+        assert!(leases.lasts(&shop, 1));
+        leases.now = 110 * SECOND;
+        assert!(!leases.lasts(&shop, 1));
+
+        // Until this Take is applied, the rows still name supervisor 1.
+        leases.extend(&shop, 2);
+        leases.now = 119 * SECOND;
+        assert_eq!([leases.lasts(&shop, 1), leases.lasts(&shop, 2)], [false, true]);
+    }
+
+    #[test]
+    fn a_successor_that_falls_silent_keeps_nobody_out() {
+        let shop = DatabaseName::new("shop").unwrap();
+        let mut leases = OfTerm::default();
+        leases.note_standby(&shop, 2, "b");
+        leases.note_standby(&shop, 3, "c");
+        assert!(!leases.choose_successor(&shop, Some("d")));
+        assert!(leases.choose_successor(&shop, Some("c")));
+        assert_eq!(leases.successor(&shop), Some(3));
+        leases.now = STANDBY_SILENCE_MAX;
+        assert_eq!(leases.successor(&shop), None);
+    }
+}

@@ -1,0 +1,142 @@
+//! Makes a supervisor the primary of its databases, extends its lease, and ends it.
+
+use std::sync::Arc;
+
+use rusqlite::ffi;
+
+use super::leases::{Leases, OfTerm};
+use super::setting::check_records_no_changes;
+use super::{RowChange, committed, fenced, is_primary, supervision_of};
+use crate::member::databases::supervised::Supervisions;
+use crate::member::{Failure, Member};
+use crate::sqlite::{Cancel, SqlError, Value};
+use quire_base::{DatabaseName, millis};
+use quire_client::wire::supervisor::Supervised;
+
+/// Most characters of a supervisor's text that the cluster keeps.
+const MACHINE_CHARS_MAX: usize = 64;
+const ALERT_CHARS_MAX: usize = 500;
+
+/// Gives `supervisor` all of the databases or none.
+pub(crate) async fn take(
+    member: &Arc<Member>,
+    supervisor: u64,
+    names: &[DatabaseName],
+    machine: &str,
+) -> Result<Supervised, Failure> {
+    let (term, machine) = (member.leading_term()?, one_line(machine, MACHINE_CHARS_MAX));
+
+    // A standby asks often, and its refusal must not take the write slot from the primary.
+    let rows = member.databases.supervisions().await?;
+    if names.iter().all(|name| rows.contains_key(name.as_str())) {
+        let mut leases = Leases::of(member, term)?;
+        names.iter().for_each(|name| leases.note_standby(name, supervisor, &machine));
+        check_free(&leases, &rows, supervisor, names)?;
+    }
+
+    // With the slots, each commit of the old primary is applied by now, or will be refused.
+    let (mut databases, mut slots) = (Vec::new(), Vec::new());
+    for name in names {
+        databases.push(member.open_existing(name).await?);
+    }
+    let mut by_id = databases.clone();
+    by_id.sort_by_key(|database| database.store().id());
+    by_id.dedup_by_key(|database| database.store().id());
+    for database in &by_id {
+        slots.push(member.databases.take_applied(database, &Cancel::default()).await?);
+        check_records_no_changes(member, database).await?;
+    }
+
+    let mut change = RowChange::begin(member, term).await?;
+    {
+        let mut leases = Leases::of(member, term)?;
+        check_free(&leases, &change.rows, supervisor, names)?;
+        names.iter().for_each(|name| leases.extend(name, supervisor));
+    }
+    let since_ms = Value::Integer(millis(member.env().clock.unix()).cast_signed());
+    for name in names {
+        let set = "UPDATE supervised SET supervisor = ?, machine = ?, since_ms = ? \
+                   WHERE database = ?";
+        let id = Value::Integer(supervisor.cast_signed());
+        let row = vec![id, machine.as_str().into(), since_ms.clone(), name.as_str().into()];
+        change.execute(set, row).await?;
+    }
+    change.commit().await?;
+
+    names.iter().for_each(|name| tracing::info!(database = %name, machine, "a new primary"));
+    let databases = databases.iter().map(|database| committed(database.store())).collect();
+    Ok(Supervised { must_hand_over: false, databases })
+}
+
+fn check_free(
+    leases: &OfTerm,
+    rows: &Supervisions,
+    supervisor: u64,
+    names: &[DatabaseName],
+) -> Result<(), Failure> {
+    for name in names {
+        let why = match &supervision_of(rows, name)?.primary {
+            // The answer to its first attempt was lost.
+            Some(primary) if primary.supervisor == supervisor => continue,
+            Some(primary) if leases.lasts(name, primary.supervisor) => {
+                format!("{} has the lease of {name}", primary.machine)
+            }
+            _ if leases.successor(name).is_some_and(|it| it != supervisor) => {
+                format!("{name} is being handed over to another machine")
+            }
+            _ => continue,
+        };
+        return Err(SqlError::new(ffi::SQLITE_BUSY, &why).into());
+    }
+    Ok(())
+}
+
+/// A quorum confirms this leader after the request has arrived. So each later leader begins its
+/// term, and with it the lease, after the supervisor has sent the request.
+pub(crate) async fn renew(
+    member: &Arc<Member>,
+    supervisor: u64,
+    names: &[DatabaseName],
+) -> Result<Supervised, Failure> {
+    let term = member.leading_term()?;
+    member.confirm_by_quorum().await?;
+    let rows = member.databases.supervisions().await?;
+
+    let (mut answer, mut leases) = (Supervised::default(), Leases::of(member, term)?);
+    for name in names {
+        let store = member.catalog().by_name(name);
+        let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;
+        supervision_of(&rows, name)?;
+        answer.databases.push(committed(&store));
+        answer.must_hand_over |= leases.successor(name).is_some();
+    }
+    let is_lost =
+        |name: &&_| !is_primary(&rows, name, supervisor) || !leases.lasts(name, supervisor);
+    if let Some(name) = names.iter().find(is_lost) {
+        return Err(fenced(&format!("this machine has lost the lease of {name}")));
+    }
+    names.iter().for_each(|name| leases.extend(name, supervisor));
+    Ok(answer)
+}
+
+/// Lets the next supervisor take the databases at once.
+pub(crate) async fn release(
+    member: &Arc<Member>,
+    supervisor: u64,
+    names: &[DatabaseName],
+    alert: &str,
+) -> Result<Supervised, Failure> {
+    let mut change = RowChange::begin(member, member.leading_term()?).await?;
+    let alert = one_line(alert, ALERT_CHARS_MAX);
+    for name in names {
+        let clear = "UPDATE supervised SET supervisor = NULL, machine = NULL, since_ms = NULL, \
+                     alert = coalesce(nullif(?, ''), alert) WHERE database = ? AND supervisor = ?";
+        let id = Value::Integer(supervisor.cast_signed());
+        change.execute(clear, vec![alert.as_str().into(), name.as_str().into(), id]).await?;
+    }
+    change.commit().await.map(|()| Supervised::default())
+}
+
+fn one_line(text: &str, chars_max: usize) -> String {
+    text.chars().filter(|it| !it.is_control()).take(chars_max).collect()
+}

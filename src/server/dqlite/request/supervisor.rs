@@ -1,0 +1,35 @@
+//! Answers to the requests of a supervisor.
+
+use crate::member::supervisors;
+use crate::sqlite::Cancel;
+use quire_client::wire::Response;
+use quire_client::wire::supervisor::{Supervise, SupervisorAction};
+
+use super::stores::name;
+use super::{DqliteConnection, Refusal};
+
+impl DqliteConnection {
+    pub(super) async fn supervise(
+        &mut self,
+        Supervise { supervisor, databases, action }: Supervise,
+        cancel: &Cancel,
+    ) -> Result<Response, Refusal> {
+        self.client.check_belongs()?;
+        let member = self.client.member();
+        let names = databases.iter().map(name).collect::<Result<Vec<_>, _>>()?;
+        let answer = match action {
+            SupervisorAction::Take { machine } => {
+                supervisors::take(member, supervisor, &names, &machine.to_string_lossy()).await
+            }
+            SupervisorAction::Renew => supervisors::renew(member, supervisor, &names).await,
+            SupervisorAction::Commit(piece) => {
+                let name = names.first().ok_or_else(Refusal::not_open)?;
+                supervisors::commit(member, supervisor, name, piece, &mut self.pieces, cancel).await
+            }
+            SupervisorAction::Release { alert } => {
+                supervisors::release(member, supervisor, &names, &alert.to_string_lossy()).await
+            }
+        };
+        Ok(Response::SuperviseOk(answer?))
+    }
+}
