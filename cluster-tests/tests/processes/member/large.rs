@@ -244,7 +244,8 @@ async fn a_full_disk_refuses_writes_and_nothing_else() -> Result<()> {
         Ok((log.contains("SIGHUP") && log.contains("\"much\" is not a size")).then_some(()))
     })
     .await?;
-    ensure!(matches!(raw.exec("INSERT INTO t(x) VALUES(1)").await?.failure(), Some((FULL, _))));
+    // A checkpoint may have made a little room meanwhile.
+    let acknowledged = acknowledged + fill(&mut raw).await?;
 
     // Raises the budget on all nodes. The leader alone would not be enough: no write is accepted
     // while two of the three disks are full.
