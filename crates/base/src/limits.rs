@@ -450,7 +450,7 @@ pub const OPEN_DATABASE_BYTES: u64 = 512 << 10;
 /// Most databases on one page of a list.
 pub const DATABASES_LISTED_MAX: usize = 10_000;
 
-/// Idle SQLite connections that a database keeps for its readers.
+/// Idle SQLite connections that a database keeps for its readers when memory is short.
 pub const IDLE_CONNECTIONS_MAX: usize = 8;
 
 /// Idle connections for transactions. Concurrent ones end together, with one sync of the log.
