@@ -122,6 +122,19 @@ impl Machine {
         Ok(kill_process(pid.context("a running supervisor")?, signal)?)
     }
 
+    /// Stops the supervisor until `SIGCONT`.
+    async fn freeze(&self) -> Result<()> {
+        self.signal(Signal::STOP)?;
+        let threads = format!("/proc/{}/task", self.supervisor.id().context("a supervisor")?);
+        wait_for("all its threads to stop", async || {
+            let mut states = fs::read_dir(&threads)?
+                .flatten()
+                .flat_map(|thread| fs::read_to_string(thread.path().join("status")));
+            Ok(states.all(|status| status.contains("State:\tT")).then_some(()))
+        })
+        .await
+    }
+
     /// Waits until the supervisor exits by itself, with `code` and after `words`.
     async fn exits(&mut self, code: i32, words: &str) -> Result<()> {
         // `wait` would close the input, and so end the shell.

@@ -94,10 +94,10 @@ impl Replica {
         self.file.lock().revision
     }
 
-    /// Moves the SQLite file `from`, which has the pages of `revision`, to `path` as a replica.
+    /// Makes a replica of a SQLite file that has the pages of `revision`.
     #[doc(hidden)]
-    pub fn adopt(from: &Path, revision: Revision, path: &Path) -> std::io::Result<()> {
-        file::adopt(from, revision, path)
+    pub fn adopt(path: &Path, revision: Revision) -> std::io::Result<()> {
+        file::adopt(path, revision)
     }
 
     /// Moves the file to `to`, where it is a replica no longer. No sync may run.

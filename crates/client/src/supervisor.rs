@@ -38,7 +38,8 @@ impl SupervisorConnection {
         request: Supervise,
         within: Duration,
     ) -> Result<Supervised, DriverError> {
-        let (request, deadline) = (Request::Supervise(request), Instant::now() + within);
+        let request = Request::Supervise(request);
+        let deadline = Instant::now() + within;
         let (lent, response) = match self.lent.take() {
             Some(mut lent) => {
                 let asked = async { lent.get()?.request(&request, deadline).await };

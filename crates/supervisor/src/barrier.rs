@@ -9,6 +9,7 @@
 //!
 //! *Invariant*: output goes on only while the lease lasts.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::Duration;
@@ -45,7 +46,8 @@ impl Barrier {
         lease: Arc<Lease>,
         files: Vec<SyncedFile>,
     ) -> Result<Arc<Barrier>> {
-        let ((waiting, waiters), (truncations, calls)) = (mpsc::channel(), mpsc::channel());
+        let (waiting, waiters) = mpsc::channel();
+        let (truncations, calls) = mpsc::channel();
         let barrier = Arc::new(Barrier { lease, files, waiting, truncations });
         barrier.spawn("quire-sync", move |it| it.run_syncs(&supervisor, &waiters))?;
         barrier.spawn("quire-capture", move |it| it.run_truncations(calls))?;
@@ -59,13 +61,11 @@ impl Barrier {
         work: impl FnOnce(&Barrier) -> Result<()> + Send + 'static,
     ) -> Result<()> {
         let barrier = self.clone();
-        let run =
-            move || match std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| work(&barrier)))
-            {
-                Ok(Ok(())) => {}
-                Ok(Err(error)) => barrier.lease.end(error),
-                Err(_) => barrier.lease.end("a thread of the supervisor has failed"),
-            };
+        let run = move || match catch_unwind(AssertUnwindSafe(|| work(&barrier))) {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => barrier.lease.end(error),
+            Err(_) => barrier.lease.end("a thread of the supervisor has failed"),
+        };
         std::thread::Builder::new().name(name.to_owned()).spawn(run)?;
         Ok(())
     }

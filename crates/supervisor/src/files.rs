@@ -164,7 +164,7 @@ impl Files {
         {
             self.apply_side_files()?;
             fs::copy(&self.path, self.standby())?;
-            Replica::adopt(&self.standby(), revision, &self.standby())?;
+            Replica::adopt(&self.standby(), revision)?;
         }
         Ok(())
     }
@@ -273,14 +273,17 @@ fn have_equal_pages(one: &Path, other: &Path) -> io::Result<bool> {
         return Ok(false);
     }
     let open = |path| -> io::Result<_> {
-        let (mut file, mut header) = (File::open(path)?, [0; 100]);
+        let mut file = File::open(path)?;
+        let mut header = [0; 100];
         file.read_exact(&mut header)?;
         NOT_COPIED.into_iter().for_each(|field| header[field].fill(0));
         Ok(BufReader::with_capacity(1 << 20, io::Cursor::new(header).chain(file)))
     };
-    let (mut one, mut other) = (open(one)?, open(other)?);
+    let mut one = open(one)?;
+    let mut other = open(other)?;
     loop {
-        let (ours, theirs) = (one.fill_buf()?, other.fill_buf()?);
+        let ours = one.fill_buf()?;
+        let theirs = other.fill_buf()?;
         let bytes = ours.len().min(theirs.len());
         if bytes == 0 || ours[..bytes] != theirs[..bytes] {
             return Ok(bytes == 0);

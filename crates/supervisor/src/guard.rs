@@ -6,45 +6,34 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Error, Result};
 
 use crate::Stopped;
 use crate::barrier::Barrier;
-use crate::sync::SyncedFile;
 
 const PAUSE_MIN: Duration = Duration::from_secs(30);
 
 /// A pause lasts this many times as long as the comparison, during which the WAL cannot begin again.
 const PAUSE_FACTOR: u32 = 200;
 
-/// Returns the index of the first file that differs.
-pub(crate) async fn compare(barrier: &Arc<Barrier>) -> Result<Option<usize>> {
-    for index in 0..barrier.files.len() {
+/// Fails if a file differs.
+pub(crate) async fn compare(barrier: &Arc<Barrier>) -> Result<()> {
+    for (index, file) in barrier.files.iter().enumerate() {
         let shared = barrier.clone();
-        let compared = tokio::task::spawn_blocking(move || differs(&shared.files[index])).await?;
-        let stop = |error| Stopped(format!("{}: {error:#}", barrier.files[index].label()));
-        if compared.map_err(stop)? {
-            return Ok(Some(index));
-        }
+        let compared = tokio::task::spawn_blocking(move || shared.files[index].compare()).await?;
+        compared.map_err(|error| Stopped(format!("{}: {error:#}", file.label())))?;
     }
-    Ok(None)
+    Ok(())
 }
 
-fn differs(synced: &SyncedFile) -> Result<bool> {
-    let mut capture = synced.capture.lock();
-    let (snapshot, captured) = (capture.advance_to_snapshot(&synced.file)?, capture.digest());
-    drop(capture);
-    Ok(snapshot.digest()? != captured)
-}
-
-/// Compares now and then, until a file differs.
-pub(crate) async fn watch(barrier: &Arc<Barrier>) -> Result<usize> {
+/// Compares now and then, until that fails.
+pub(crate) async fn watch(barrier: &Arc<Barrier>) -> Error {
     let mut pause = PAUSE_MIN;
     loop {
         tokio::time::sleep(pause).await;
         let began = Instant::now();
-        if let Some(index) = compare(barrier).await? {
-            return Ok(index);
+        if let Err(error) = compare(barrier).await {
+            return error;
         }
         pause = PAUSE_MIN.max(began.elapsed() * PAUSE_FACTOR);
     }

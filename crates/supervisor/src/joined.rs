@@ -119,7 +119,8 @@ async fn serve(
 }
 
 fn receive_listener(stream: &UnixStream) -> io::Result<Listener> {
-    let (mut byte, mut space) = ([0], [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))]);
+    let mut byte = [0];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
     let mut control = RecvAncillaryBuffer::new(&mut space);
     net::recvmsg(stream, &mut [IoSliceMut::new(&mut byte)], &mut control, RecvFlags::CMSG_CLOEXEC)?;
     let descriptor = control.drain().find_map(|message| match message {
@@ -167,7 +168,8 @@ async fn wait_for_supervisor(file: &Path, listener: &Listener, say: Say) -> Resu
 
 /// Runs a command under the barrier of the supervisor of `file`. Returns its exit code.
 pub async fn join(file: &Path, command: &[OsString], mut signals: Signals, say: Say) -> Result<u8> {
-    let (file, (filtered, listener)) = (files::resolve(file)?, FilteredThread::start()?);
+    let file = files::resolve(file)?;
+    let (filtered, listener) = FilteredThread::start()?;
     let mut supervisor = tokio::select! {
         biased;
         () = signals.asked_to_end() => return Err(Stopped("the command was not run".into()).into()),

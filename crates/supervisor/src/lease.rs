@@ -86,7 +86,9 @@ impl Lease {
             failure: Mutex::default(),
             handover: Notify::new(),
         });
-        let (kept, supervisor, taken) = (lease.clone(), supervisor.clone(), taken.clone());
+        let kept = lease.clone();
+        let supervisor = supervisor.clone();
+        let taken = taken.clone();
         tokio::spawn(async move {
             tokio::select! {
                 biased;
@@ -137,7 +139,8 @@ impl Lease {
     /// Returns only with the reason why the lease is lost.
     async fn renew(&self, supervisor: &Supervisor, taken: &Supervised) -> String {
         loop {
-            let (asked, next) = (now(), Instant::now() + RENEW_EVERY);
+            let asked = now();
+            let next = Instant::now() + RENEW_EVERY;
             match supervisor.ask(SupervisorAction::Renew).await {
                 Ok(renewed) => {
                     let ids = |of: &Supervised| {

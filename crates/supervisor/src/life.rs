@@ -52,8 +52,6 @@ enum End {
     HandedOver,
     /// The program uses another file.
     Mistaken(anyhow::Error),
-    /// The guard has found a difference in the file with this index.
-    Differs(usize),
 }
 
 /// Runs the program when this machine gets the lease, and returns its exit code. After the error
@@ -86,7 +84,8 @@ impl Primary {
         filtered: &FilteredThread,
         listener: Listener,
     ) -> Result<End> {
-        let (mut installed, socket) = (Vec::new(), SplitMix::from_system().next_u64());
+        let socket = SplitMix::from_system().next_u64();
+        let mut installed = Vec::new();
         for ((files, copy), committed) in
             self.files.iter().zip(taken.copies).zip(taken.answer.databases)
         {
@@ -106,11 +105,9 @@ impl Primary {
 
         let joined = JoinedCommands::admit(socket, &barrier)?;
         let end = self.run_program(&barrier, filtered, &joined).await?;
-        if let End::Differs(_) = end {
-            return Ok(end);
-        }
         barrier.sync().await?;
-        Ok(guard::compare(&barrier).await?.map_or(end, End::Differs))
+        guard::compare(&barrier).await?;
+        Ok(end)
     }
 
     async fn run_before(&mut self) -> Result<u8> {
@@ -139,7 +136,7 @@ impl Primary {
             biased;
             code = program.wait(&mut self.signals) => End::Exited(code?),
             () = self.lease.handover.notified() => End::HandedOver,
-            index = guard::watch(barrier) => return index.map(End::Differs),
+            error = guard::watch(barrier) => return Err(error),
             mistake = unopened.find_mistake(self.say) => End::Mistaken(mistake),
         };
         if let End::Exited(0) = end {
@@ -158,13 +155,17 @@ impl Primary {
         self.lease.end("the program has ended");
         process::kill_descendants()?;
 
-        let alert = match end {
-            Ok(End::Differs(index)) => self.keep_differing(&self.files[index])?,
-            _ => String::new(),
-        };
+        let synced = self.barrier.iter().flat_map(|barrier| &barrier.files);
+        let pairs: Vec<_> = self.files.iter().zip(synced).collect();
+        let differing = pairs.iter().find(|(_, synced)| synced.differs());
+        let alert = differing.map(|(files, _)| self.keep_differing(files)).transpose()?;
+
         // If this fails, the next machine waits for the end of the lease.
-        let _ =
-            self.supervisor.ask(SupervisorAction::Release { alert: alert.as_str().into() }).await;
+        let release = SupervisorAction::Release { alert: alert.as_deref().unwrap_or("").into() };
+        let _ = self.supervisor.ask(release).await;
+        if let Some(alert) = alert {
+            return Err(Stopped(alert).into());
+        }
 
         let code = match end? {
             End::Exited(code) => Ok(code),
@@ -172,9 +173,8 @@ impl Primary {
                 Err(Stopped("the program was handed over to another machine".into()).into())
             }
             End::Mistaken(error) => Err(error),
-            End::Differs(_) => return Err(Stopped(alert).into()),
         };
-        for (files, synced) in self.files.iter().zip(self.barrier.iter().flat_map(|it| &it.files)) {
+        for (files, synced) in pairs {
             if let Some(revision) = synced.close()? {
                 files.set_state(State::Ended(revision))?;
             }

@@ -27,7 +27,8 @@ pub(crate) struct FilteredThread(mpsc::Sender<Job>);
 
 impl FilteredThread {
     pub(crate) fn start() -> Result<(FilteredThread, Listener)> {
-        let ((jobs, queue), (tell, installed)) = (mpsc::channel::<Job>(), mpsc::channel());
+        let (jobs, queue) = mpsc::channel::<Job>();
+        let (tell, installed) = mpsc::channel();
         std::thread::Builder::new().name("quire-filtered".into()).spawn(move || {
             if tell.send(kernel::install_filter()).is_ok() {
                 queue.into_iter().for_each(|job| job());
@@ -166,7 +167,8 @@ fn children() -> Result<Vec<Pid>> {
 }
 
 pub(crate) fn descendants() -> Vec<Pid> {
-    let (mut rest, mut found) = (processes().unwrap_or_default(), vec![getpid()]);
+    let mut rest = processes().unwrap_or_default();
+    let mut found = vec![getpid()];
     while let Some(at) = rest.iter().position(|(_, parent)| found.contains(parent)) {
         found.push(rest.swap_remove(at).0);
     }

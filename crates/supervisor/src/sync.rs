@@ -3,6 +3,7 @@
 //! *Invariant*: the header that counts as sent is one whose pages a quorum has.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
@@ -42,6 +43,7 @@ pub(crate) struct SyncedFile {
     pub capture: Mutex<Capture>,
     /// The header of the last ended sync, and the cluster's version after it.
     sent: Mutex<(Option<Header>, Committed)>,
+    differs: AtomicBool,
 }
 
 impl SyncedFile {
@@ -50,7 +52,8 @@ impl SyncedFile {
         let file = WalFile::open(&path, committed.page_size as usize);
         let file = file.with_context(|| path.display().to_string())?;
         let capture = Mutex::new(Capture::new(hashes, &path.with_file_name("")));
-        Ok(SyncedFile { name, file, capture, history, sent: Mutex::new((None, committed)) })
+        let sent = Mutex::new((None, committed));
+        Ok(SyncedFile { name, file, capture, history, sent, differs: AtomicBool::new(false) })
     }
 
     /// True if the cluster has all that the file has committed.
@@ -75,12 +78,40 @@ impl SyncedFile {
         self.file.path().display().to_string()
     }
 
+    /// Fails unless all pages of a new snapshot equal what was captured up to it.
+    pub(crate) fn compare(&self) -> Result<()> {
+        let mut capture = self.capture.lock();
+        let snapshot = capture.advance_to_snapshot(&self.file)?;
+        let captured = capture.digest();
+        drop(capture);
+
+        if snapshot.digest()? != captured {
+            self.differs.store(true, Ordering::SeqCst);
+            bail!("something has changed it without SQLite");
+        }
+        Ok(())
+    }
+
+    /// True if [`SyncedFile::compare`] has found a difference.
+    pub(crate) fn differs(&self) -> bool {
+        self.differs.load(Ordering::SeqCst)
+    }
+
+    fn take_batch(&self) -> Result<Batch> {
+        let batch = self.capture.lock().take_batch(&self.file)?;
+        // Its commits may then build on pages that the cluster has never had.
+        if self.file.was_modified_from_outside()? {
+            self.compare()?;
+        }
+        Ok(batch)
+    }
+
     pub(crate) async fn sync(
         &self,
         supervisor: &Supervisor,
         connection: &mut SupervisorConnection,
     ) -> Result<()> {
-        let mut batch = self.capture.lock().take_batch(&self.file).with_context(|| self.label())?;
+        let mut batch = self.take_batch().with_context(|| self.label())?;
         let mut committed = self.committed();
         let mut failing_since = None;
         while committed.digest != batch.digest {
@@ -109,8 +140,9 @@ impl SyncedFile {
         supervisor: &Supervisor,
         connection: &mut SupervisorConnection,
     ) -> Result<Option<Committed>> {
-        let (base, is_open) = (self.committed().at, connection.is_open());
-        let (page_count, digest) = (batch.page_count, batch.digest);
+        let base = self.committed().at;
+        let is_open = connection.is_open();
+        let Batch { page_count, digest, .. } = *batch;
         let empty = Piece { base, page_count, digest, ..Piece::default() };
         let longer = Duration::from_secs(batch.pages.bytes() / COMMITTED_BYTES_PER_SECOND_MIN);
         let mut send = async |piece: Piece| -> Result<_, DriverError> {

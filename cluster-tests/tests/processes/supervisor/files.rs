@@ -144,12 +144,41 @@ async fn a_removed_file_stops_the_program_and_loses_nothing() -> Result<()> {
     Ok(())
 }
 
+/// An operator puts last night's copy back, and the program writes on top of its old rows.
+#[tokio::test(flavor = "multi_thread")]
+#[cfg_attr(lacks = "sqlite3", ignore = "needs sqlite3")]
+async fn a_copy_over_the_live_file_does_not_reach_the_cluster() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    supervise(&cluster)?;
+    let mut a = Machine::start(&cluster, "a")?;
+    a.ask("INSERT INTO t VALUES(1); PRAGMA wal_checkpoint(TRUNCATE)").await?;
+    let old = fs::read(a.path("app.db"))?;
+    a.ask("INSERT INTO t VALUES(2); PRAGMA wal_checkpoint(TRUNCATE)").await?;
+
+    // What `touch` does is harmless.
+    let file = fs::File::options().write(true).open(a.path("app.db"))?;
+    file.set_modified(std::time::SystemTime::UNIX_EPOCH)?;
+    a.ask("CREATE TABLE other(a)").await?;
+
+    file.write_all_at(&old, 0)?;
+    assert!(a.ask("PRAGMA shrink_memory; INSERT INTO t VALUES(3)").await.is_err());
+    a.exits(75, "without SQLite").await?;
+    assert_eq!(stored(&cluster, ALL).await?, "1,2");
+    Ok(())
+}
+
 async fn the_guard_finds_a_changed_byte(at_the_end: bool) -> Result<()> {
     let cluster = Cluster::start(1).await?;
     supervise(&cluster)?;
     let mut a = Machine::start(&cluster, "a")?;
     a.ask("INSERT INTO t VALUES('good'); PRAGMA wal_checkpoint(TRUNCATE)").await?;
-    fs::File::options().write(true).open(a.path("app.db"))?.write_all_at(b"f", 2 * 4096 - 4)?;
+    // As with a failing disk, the file's time does not show the change.
+    a.freeze().await?;
+    let file = fs::File::options().write(true).open(a.path("app.db"))?;
+    let time = file.metadata()?.modified()?;
+    file.write_all_at(b"f", 2 * 4096 - 4)?;
+    file.set_modified(time)?;
+    a.signal(Signal::CONT)?;
     if at_the_end {
         a.supervisor.stdin = None;
     }

@@ -85,9 +85,8 @@ fn digest_of(file: &mut File, indexes: impl Iterator<Item = u64>) -> io::Result<
     Ok(digest)
 }
 
-pub(super) fn adopt(from: &Path, revision: Revision, path: &Path) -> io::Result<()> {
+pub(super) fn adopt(path: &Path, revision: Revision) -> io::Result<()> {
     fs::write(beside(path, "-revision"), revision.to_string())?;
-    fs::rename(from, path)?;
     let mut file = open_or_create(path)?;
     file.seek(SeekFrom::Start(VERSIONS.start as u64))?;
     file.write_all(&[1, 1])

@@ -8,7 +8,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use parking_lot::Mutex;
@@ -16,7 +16,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags};
 
 use super::CHUNK_BYTES;
-use super::wal::{self, FRAME_HEADER_BYTES, Frame, HEADER_BYTES, Header, Salt};
+use super::wal::{self, Backfill, FRAME_HEADER_BYTES, Frame, HEADER_BYTES, Header, Salt};
 use crate::files::beside;
 
 /// Longest wait for a moment in which no writer changes the header.
@@ -32,6 +32,8 @@ pub(crate) struct WalFile {
     pub(super) database: Opened,
     pub(super) log: Opened,
     index: Opened,
+    /// When the database was last seen modified, if no checkpoint ran at that look.
+    modified: Mutex<Option<(Backfill, SystemTime)>>,
 }
 
 pub(super) struct Opened {
@@ -76,9 +78,14 @@ impl WalFile {
             "it has pages of {found} bytes, and the cluster's have {page_size}: use `quire import \
              --replace` to change the size"
         );
-        let [database, log, index] = ["", "-wal", "-shm"].map(|end| Opened::at(beside(path, end)));
-        let keeper = Mutex::new(Some(keeper));
-        Ok(WalFile { keeper, page_size, database: database?, log: log?, index: index? })
+        Ok(WalFile {
+            keeper: Mutex::new(Some(keeper)),
+            page_size,
+            database: Opened::at(path.to_owned())?,
+            log: Opened::at(beside(path, "-wal"))?,
+            index: Opened::at(beside(path, "-shm"))?,
+            modified: Mutex::default(),
+        })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -127,8 +134,26 @@ impl WalFile {
     /// Returns the number of frames that checkpoints have copied into the database.
     pub(super) fn backfilled(&self) -> io::Result<u32> {
         let mut count = [0; 4];
-        self.index.file.read_exact_at(&mut count, wal::BACKFILLED_AT)?;
+        self.index.file.read_exact_at(&mut count, wal::BACKFILLED_AT as u64)?;
         Ok(u32::from_ne_bytes(count))
+    }
+
+    /// True if the database was modified since the last call, although no checkpoint has run. SQLite
+    /// writes to it in no other way, so that was another program, such as `cp` or `touch`.
+    pub(crate) fn was_modified_from_outside(&self) -> io::Result<bool> {
+        let backfill = self.backfill()?;
+        let time = self.database.file.metadata()?.modified()?;
+        let is_at_rest = self.backfill()? == backfill;
+        let now = backfill.filter(|_| is_at_rest).map(|backfill| (backfill, time));
+
+        let before = std::mem::replace(&mut *self.modified.lock(), now);
+        Ok(before.zip(now).is_some_and(|(before, now)| before.0 == now.0 && before.1 != now.1))
+    }
+
+    fn backfill(&self) -> io::Result<Option<Backfill>> {
+        let mut start = [0; wal::INDEX_START_BYTES];
+        self.index.file.read_exact_at(&mut start, 0)?;
+        Ok(Backfill::parse(&start))
     }
 
     /// Gives the frames to `each`, in order. Returns false at one that is missing or has another salt.

@@ -45,7 +45,8 @@ pub(crate) struct Hashes {
 impl Hashes {
     /// Reads a database that has no WAL.
     pub(crate) fn of_file(path: &Path, page_size: usize) -> io::Result<Hashes> {
-        let (file, mut hashes) = (File::open(path)?, Hashes::default());
+        let file = File::open(path)?;
+        let mut hashes = Hashes::default();
         let count = file.metadata()?.len() / page_size as u64;
         hashes.resize(count.try_into().map_err(io::Error::other)?);
         read_pages(&file, page_size, hashes.count(), |number, page| {
@@ -90,7 +91,8 @@ fn read_pages(
 ) -> io::Result<()> {
     let mut chunk = vec![0; CHUNK_BYTES];
     for first in (0..count).step_by(CHUNK_BYTES / page_size) {
-        let (start, mut filled) = (u64::from(first) * page_size as u64, 0);
+        let start = u64::from(first) * page_size as u64;
+        let mut filled = 0;
         while let more @ 1.. = file.read_at(&mut chunk[filled..], start + filled as u64)? {
             filled += more;
         }
@@ -132,10 +134,10 @@ impl Capture {
     /// Captures all that the file has committed before the call. Returns the header after that.
     pub(crate) fn advance(&mut self, file: &WalFile) -> Result<Header> {
         let header = file.header()?;
-        let header = match self.read_frames(file, header)? {
-            true => header,
-            false => self.compare(&Snapshot::begin(file)?)?,
-        };
+        if self.read_frames(file, header)? {
+            return self.finish(file, header);
+        }
+        let header = self.compare(&Snapshot::begin(file)?)?;
         self.finish(file, header)
     }
 
@@ -177,7 +179,8 @@ impl Capture {
         if first < now.frames() {
             self.hashes.resize(now.page_count());
         }
-        let (mut marks, mut previous) = (0, 0);
+        let mut marks = 0;
+        let mut previous = 0;
         let is_whole = file.read_frames(first..now.frames(), now.salt(), |frame| {
             if frame.page <= self.hashes.count() {
                 self.put(frame.page, frame.content)?;

@@ -27,7 +27,8 @@ pub(crate) struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     pub(super) fn begin(file: &'a WalFile) -> Result<Snapshot<'a>> {
-        let (began, reading) = (Instant::now(), file.begin_reading()?);
+        let began = Instant::now();
+        let reading = file.begin_reading()?;
         // SQLite does not say which header a transaction has. So no commit may come in between.
         let (header, backfilled) = loop {
             reading.execute_batch("ROLLBACK; BEGIN")?;
@@ -56,7 +57,8 @@ impl<'a> Snapshot<'a> {
         mut each: impl FnMut(PageNo, &mut [u8]) -> io::Result<()>,
     ) -> Result<()> {
         let WalFile { database, log, page_size, .. } = self.file;
-        let (mut newest, mut next) = (HashMap::new(), self.backfilled);
+        let mut newest = HashMap::new();
+        let mut next = self.backfilled;
         let frames = self.backfilled..self.header.frames();
         let is_whole = self.file.read_frames(frames, self.header.salt(), |frame| {
             newest.insert(frame.page, next);

@@ -6,8 +6,15 @@ use quire_store::pages::PageNo;
 pub const HEADER_BYTES: usize = 48;
 
 /// Offset in the index of the number of frames that checkpoints have copied into the database.
-pub(super) const BACKFILLED_AT: u64 = 96;
+pub(super) const BACKFILLED_AT: usize = 96;
 
+/// Offset of the number that the latest checkpoint has set out to reach.
+const BACKFILL_ATTEMPTED_AT: usize = 128;
+
+/// The start of the index: its header, and the state of checkpoints.
+pub(super) const INDEX_START_BYTES: usize = 132;
+
+const SALT_AT: usize = 32;
 const LOG_HEADER_BYTES: u64 = 32;
 pub const FRAME_HEADER_BYTES: usize = 24;
 
@@ -53,7 +60,23 @@ impl Header {
     }
 
     pub fn salt(&self) -> Salt {
-        std::array::from_fn(|index| self.0[32 + index])
+        std::array::from_fn(|index| self.0[SALT_AT + index])
+    }
+}
+
+/// How far checkpoints have come. Each one that writes to the database changes this.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Backfill {
+    salt: Salt,
+    frames: [u8; 4],
+}
+
+impl Backfill {
+    /// Returns `None` while a checkpoint runs.
+    pub(super) fn parse(index: &[u8; INDEX_START_BYTES]) -> Option<Backfill> {
+        let salt = *index[SALT_AT..].first_chunk()?;
+        let frames = *index[BACKFILLED_AT..].first_chunk()?;
+        (index[BACKFILL_ATTEMPTED_AT..] == frames).then_some(Backfill { salt, frames })
     }
 }
 

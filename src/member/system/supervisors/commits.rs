@@ -75,15 +75,18 @@ pub(crate) async fn commit(
         && piece.page_count >= head.page_count;
     let work = move || {
         let added = pieces.add(&piece, database.store().page_size());
-        let rest = added.and_then(|()| match piece.is_last {
-            true => pieces.publish(&piece, &database, &snapshot).map(|()| None),
-            false => Ok(Some(pieces)),
+        let rest = added.and_then(|()| {
+            if !piece.is_last {
+                return Ok(Some(pieces));
+            }
+            pieces.publish(&piece, &database, &snapshot).map(|()| None)
         });
         (rest, slot)
     };
-    let (rest, _slot) = match is_short {
-        true => work(),
-        false => member.env().executor.blocking(work).await.ok_or(Failure::NotLeader)?,
+    let (rest, _slot) = if is_short {
+        work()
+    } else {
+        member.env().executor.blocking(work).await.ok_or(Failure::NotLeader)?
     };
     *earlier = rest.map_err(|error| match error {
         PagesError::Refused(why) => fenced(&format!("the pages of {name} are refused: {why}")),
@@ -117,7 +120,8 @@ impl Pieces {
         database: &Database,
         snapshot: &Snapshot,
     ) -> Result<(), PagesError> {
-        let (before, count) = (snapshot.point().page_count, last.page_count);
+        let before = snapshot.point().page_count;
+        let count = last.page_count;
         self.pages.truncate(count);
         // Page 1 holds the count, which `freeze` checks. And it would fill missing pages with zeros,
         // so that a small request could fill the disk.

@@ -84,8 +84,8 @@ impl OfTerm {
     }
 
     pub(super) fn note_standby(&mut self, name: &DatabaseName, supervisor: u64, machine: &str) {
-        let (now, standbys) =
-            (self.now, &mut self.by_database.entry(name.clone()).or_default().standbys);
+        let now = self.now;
+        let standbys = &mut self.by_database.entry(name.clone()).or_default().standbys;
         standbys.retain(|standby| standby.waits_at(now));
         if let Some(known) = standbys.iter_mut().find(|it| it.supervisor == supervisor) {
             known.heard = now;

@@ -24,7 +24,8 @@ pub(crate) async fn take(
     names: &[DatabaseName],
     machine: &str,
 ) -> Result<Supervised, Failure> {
-    let (term, machine) = (member.leading_term()?, one_line(machine, MACHINE_CHARS_MAX));
+    let term = member.leading_term()?;
+    let machine = one_line(machine, MACHINE_CHARS_MAX);
 
     // A standby asks often, and its refusal must not take the write slot from the primary.
     let rows = member.databases.supervisions().await?;
@@ -35,13 +36,14 @@ pub(crate) async fn take(
     }
 
     // With the slots, each commit of the old primary is applied by now, or will be refused.
-    let (mut databases, mut slots) = (Vec::new(), Vec::new());
+    let mut databases = Vec::new();
     for name in names {
         databases.push(member.open_existing(name).await?);
     }
     let mut by_id = databases.clone();
     by_id.sort_by_key(|database| database.store().id());
     by_id.dedup_by_key(|database| database.store().id());
+    let mut slots = Vec::new();
     for database in &by_id {
         slots.push(member.databases.take_applied(database, &Cancel::default()).await?);
         check_records_no_changes(member, database).await?;
@@ -102,7 +104,8 @@ pub(crate) async fn renew(
     member.confirm_by_quorum().await?;
     let rows = member.databases.supervisions().await?;
 
-    let (mut answer, mut leases) = (Supervised::default(), Leases::of(member, term)?);
+    let mut answer = Supervised::default();
+    let mut leases = Leases::of(member, term)?;
     for name in names {
         let store = member.catalog().by_name(name);
         let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;

@@ -67,7 +67,8 @@ pub(super) async fn check_records_no_changes(
 
 /// Makes it an ordinary database again. Its pages have passed no check, so it gets an import's.
 pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
-    let (term, cancel) = (member.leading_term()?, Cancel::default());
+    let term = member.leading_term()?;
+    let cancel = Cancel::default();
     let database = member.open_existing(name).await?;
     if !is_on(member, name).await? {
         return Ok(());

@@ -1,7 +1,9 @@
 //! Answers to the requests of a supervisor.
 
 use crate::member::supervisors;
+use crate::server::admin::Operation;
 use crate::sqlite::Cancel;
+use quire_base::{DatabaseName, Permission};
 use quire_client::wire::Response;
 use quire_client::wire::supervisor::{Supervise, SupervisorAction};
 
@@ -19,7 +21,10 @@ impl DqliteConnection {
         let names = databases.iter().map(name).collect::<Result<Vec<_>, _>>()?;
         let answer = match action {
             SupervisorAction::Take { machine } => {
-                supervisors::take(member, supervisor, &names, &machine.to_string_lossy()).await
+                let machine = machine.to_string_lossy();
+                let taken = supervisors::take(member, supervisor, &names, &machine).await;
+                // A standby is refused several times a second, so only a success gets a line.
+                taken.inspect(|_| self.audit_each("take the lease of", &names))
             }
             SupervisorAction::Renew => supervisors::renew(member, supervisor, &names).await,
             SupervisorAction::Commit(piece) => {
@@ -27,9 +32,16 @@ impl DqliteConnection {
                 supervisors::commit(member, supervisor, name, piece, &mut self.pieces, cancel).await
             }
             SupervisorAction::Release { alert } => {
+                self.audit_each("release the lease of", &names);
                 supervisors::release(member, supervisor, &names, &alert.to_string_lossy()).await
             }
         };
         Ok(Response::SuperviseOk(answer?))
+    }
+
+    fn audit_each(&self, act: &str, names: &[DatabaseName]) {
+        for name in names {
+            self.client.audit(&Operation::on_database(name.as_str(), Permission::Admin, act));
+        }
     }
 }
