@@ -151,9 +151,15 @@ async fn a_copy_over_the_live_file_does_not_reach_the_cluster() -> Result<()> {
     let cluster = Cluster::start(1).await?;
     supervise(&cluster)?;
     let mut a = Machine::start(&cluster, "a")?;
-    a.ask("INSERT INTO t VALUES(1); PRAGMA wal_checkpoint(TRUNCATE)").await?;
+    let day = |number: u8| {
+        format!(
+            "INSERT INTO t VALUES({number}); INSERT INTO visit VALUES({number}); \
+             PRAGMA wal_checkpoint(TRUNCATE)"
+        )
+    };
+    a.ask(&format!("CREATE TABLE visit(a); {}", day(1))).await?;
     let old = fs::read(a.path("app.db"))?;
-    a.ask("INSERT INTO t VALUES(2); PRAGMA wal_checkpoint(TRUNCATE)").await?;
+    a.ask(&day(2)).await?;
 
     // What `touch` does is harmless.
     let file = fs::File::options().write(true).open(a.path("app.db"))?;
