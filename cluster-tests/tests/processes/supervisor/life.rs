@@ -254,7 +254,10 @@ async fn a_large_database_is_vacuumed_and_handed_over() -> Result<()> {
     ensure!(peak_kib < 200 << 10, "{peak_kib} KiB");
 
     let mut b = Machine::start(&cluster, "b")?;
-    wait_for("a copy", async || Ok(b.log().contains("has the lease").then_some(()))).await?;
+    let download_ends = Instant::now() + 10 * cluster_tests::PATIENCE;
+    while let Err(error) = b.says("has the lease").await {
+        ensure!(Instant::now() < download_ends, error);
+    }
     let began = Instant::now();
     run(&cluster, &["supervised", "handover", "shop"])?;
     b.ask("SELECT 1").await?;

@@ -1,19 +1,28 @@
 //! Programs of other projects run unchanged. Each has a script in `clients/supervised`, which prepares
 //! the directory with `data.db`, serves, or posts a text.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
+use cluster_tests::chaos::relay::{CLIENTS, Link, Relay};
 use cluster_tests::commands::{printed, run};
-use cluster_tests::{Cluster, free_address, wait_for};
+use cluster_tests::{Cluster, Options, free_address, wait_for};
 use rustix::process::Signal;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use super::{Machine, directory, quire_run};
+use crate::protocols::Http;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
+/// On a quicker link, a slow program's rows would come first even without the barrier.
+const FAR: Link = Link { latency: Duration::from_millis(200), ..Link::QUICK };
+
 struct Program<'a> {
     cluster: Cluster,
+    relay: Arc<Relay>,
     script: String,
     address: String,
     /// The table and the column in which it stores a text.
@@ -44,13 +53,18 @@ impl Program<'_> {
         let listens = async || Ok(TcpStream::connect(&self.address).await.ok());
         wait_for("the program's port", listens).await.with_context(|| server.log())?;
 
-        let (database, (table, column)) = (self.cluster.client()?.database("app"), self.column);
-        let (find, mut early) = (format!("SELECT 1 FROM {table} WHERE instr({column}, ?)"), 0);
-        for number in 10..50 {
+        let leader = self.cluster.wait_for_leader().await?;
+        let mut direct = Http::plain(self.cluster.direct(leader));
+        self.relay.set(CLIENTS, leader, FAR);
+        let (table, column) = self.column;
+        let mut early = 0;
+        for number in 10..30 {
             let text = format!("{prefix}{number}");
             self.call(&["post", &text]).await.with_context(|| server.log())?;
-            early += usize::from(database.query_optional(&find, (text,)).await?.is_none());
+            let find = format!("SELECT 1 FROM {table} WHERE instr({column}, '{text}')");
+            early += usize::from(direct.rows("app", &find).await? == serde_json::json!([]));
         }
+        self.relay.heal();
         server.signal(Signal::TERM)?;
         wait_for("its end", async || Ok(server.supervisor.try_wait()?)).await?;
         ensure!(!server.log().contains("quire: stopped"), server.log());
@@ -59,8 +73,10 @@ impl Program<'_> {
 }
 
 async fn answers_wait_for_the_cluster(name: &str, column: (&str, &str)) -> Result<()> {
-    let (cluster, script) = (Cluster::start(3).await?, format!("{ROOT}/clients/supervised/{name}"));
-    let program = Program { cluster, script, address: free_address()?, column };
+    let relay = Arc::new(Relay::new(1));
+    let cluster = Cluster::start_with(Options::new(3).relay(&relay)).await?;
+    let script = format!("{ROOT}/clients/supervised/{name}");
+    let program = Program { cluster, relay, script, address: free_address()?, column };
     let cluster = &program.cluster;
     program.call(&["prepare"]).await?;
     match directory(cluster, "a")?.join("data.db") {
