@@ -142,7 +142,7 @@ func transactions(draw func(*rand.Rand) []statement, pause time.Duration) worklo
 				body = append(body, execute(prepared, next.arguments...))
 			}
 		}
-		return func() error { return connection.transaction("BEGIN", pause, body...) }
+		return func() error { return connection.transaction(connection.writing, pause, body...) }
 	}
 }
 

@@ -20,12 +20,15 @@ var ctx = context.Background()
 type dialect struct {
 	generatedKey string
 	serializable string
-	isConflict   func(error) bool
+	// writing begins a transaction that will write, at the store's default isolation.
+	writing    string
+	isConflict func(error) bool
 }
 
 var sqliteDialect = dialect{
 	generatedKey: "INTEGER PRIMARY KEY",
 	serializable: "BEGIN",
+	writing:      "BEGIN",
 	isConflict: func(err error) bool {
 		var refusal dqlite.Error
 		return errors.As(err, &refusal) && refusal.Code&0xff == dqlite.ErrBusy ||
@@ -36,12 +39,21 @@ var sqliteDialect = dialect{
 var postgresDialect = dialect{
 	generatedKey: "BIGINT PRIMARY KEY GENERATED ALWAYS AS IDENTITY",
 	serializable: "BEGIN ISOLATION LEVEL SERIALIZABLE",
+	writing:      "BEGIN",
 	isConflict: func(err error) bool {
 		var refusal *pq.Error
 		// At READ COMMITTED, two clients can delete and insert one key. sysbench tries again, too.
 		return errors.As(err, &refusal) &&
 			(refusal.Code.Class().Name() == "transaction_rollback" || refusal.Code.Name() == "unique_violation")
 	},
+}
+
+// fileDialect is for a local file. There, a transaction that has read fails at its first write if
+// another one has committed since. So programs take the lock first, as Rails does.
+func fileDialect() dialect {
+	ofFile := sqliteDialect
+	ofFile.writing = "BEGIN IMMEDIATE"
+	return ofFile
 }
 
 type sqlStore struct {
@@ -56,11 +68,11 @@ func openSQL(kind, at string) (store, error) {
 		return sqlStore{postgresDialect, db}, err
 	case "sqlite":
 		db, err := sql.Open("sqlite3", at+"?_journal_mode=WAL&_synchronous=FULL&_busy_timeout=5000")
-		return sqlStore{sqliteDialect, db}, err
+		return sqlStore{fileDialect(), db}, err
 	case "supervised":
 		// The cluster makes the commits durable, so the file needs no sync for each.
 		db, err := sql.Open("sqlite3", at+"?_journal_mode=WAL&_synchronous=NORMAL&_busy_timeout=5000")
-		return sqlStore{sqliteDialect, db}, err
+		return sqlStore{fileDialect(), db}, err
 	case "dqlite":
 		var members []nodes.NodeInfo
 		for _, address := range strings.Split(at, ",") {
