@@ -354,6 +354,7 @@ impl MainFile {
         self.level = level;
     }
 
+    // ANCHOR: freeze
     /// Handles FCNTL_SYNC: from here on the transaction can only be published or dropped.
     fn freeze(&mut self) -> Code {
         // FCNTL_SYNC comes a second time if SQLite restores the old pages after a failed commit.
@@ -387,7 +388,9 @@ impl MainFile {
         self.synced = true;
         Ok(())
     }
+    // ANCHOR_END: freeze
 
+    // ANCHOR: publish
     /// Handles FCNTL_COMMIT_PHASETWO: publishes the frozen delta, if there is one. Only a bug can
     /// make this fail, such as written pages without FCNTL_SYNC. The node then ends.
     fn publish(&mut self) -> Code {
@@ -407,6 +410,7 @@ impl MainFile {
         self.snapshot = Some(snapshot);
         Ok(())
     }
+    // ANCHOR_END: publish
 }
 
 // ---- SQLite's interface

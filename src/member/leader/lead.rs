@@ -81,6 +81,7 @@ impl Leader {
         true
     }
 
+    // ANCHOR: confirm_term
     /// Returns true once a quorum has confirmed the leadership and this node has applied its whole
     /// log. Waiting for the committed entries is not enough. After a rewind in the same term, the
     /// log may still hold uncommitted deltas of this node, and new writes must build on them.
@@ -94,6 +95,7 @@ impl Leader {
             (None, _) => true,
         }
     }
+    // ANCHOR_END: confirm_term
 
     /// Opens slots of new databases. True if all slots are open in `term`, or if writes are paused.
     async fn are_slots_open(&self, term: u64) -> bool {

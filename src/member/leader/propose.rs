@@ -62,6 +62,7 @@ pub(crate) fn spawn_proposer(leader: &Arc<Leader>) -> [JoinHandle<()>; 2] {
 }
 
 impl Proposer {
+    // ANCHOR: round
     /// Proposes one entry for each database that has new deltas. Returns true if it proposed any.
     async fn round(&mut self) -> bool {
         let mut stores = self.leader.shared.catalog.take_outgoing();
@@ -113,6 +114,7 @@ impl Proposer {
         }
         any
     }
+    // ANCHOR_END: round
 
     async fn entry(
         &self,

@@ -60,6 +60,7 @@ pub(super) enum Answers {
 }
 
 impl Session {
+    // ANCHOR: deliver
     /// Ends a request. Returns its answer once the client may see it, or else the reason why not.
     /// `ending` says what a failure leaves of the client's transaction.
     pub(super) async fn deliver<T>(
@@ -104,6 +105,7 @@ impl Session {
         self.void_if_unknown(&failure);
         Err(self.after_failure(ending(), failure))
     }
+    // ANCHOR_END: deliver
 
     /// The caller must send no answer to its client until [`Session::release_answers`] succeeds.
     pub(crate) fn hold_answers(&mut self) {

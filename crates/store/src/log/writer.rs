@@ -167,6 +167,7 @@ pub(super) fn start(
     Ok((front, writer))
 }
 
+// ANCHOR: begin_fresh
 /// Copies the log's last group to the start of a new segment, because the earlier process may have
 /// died before syncing that group. The segment's header is written only when the copy is durable.
 /// After a crash, recovery uses the copy if the header exists, and else the original.
@@ -209,6 +210,7 @@ fn begin_fresh(
     segment.file.sync()?;
     Ok((segment, end))
 }
+// ANCHOR_END: begin_fresh
 
 /// Allocates an empty segment, and syncs the file and its directory.
 fn create_segment(disk: &dyn Disk, number: u64, bytes: u64) -> io::Result<Segment> {
@@ -345,6 +347,7 @@ impl Writer {
         }
     }
 
+    // ANCHOR: end_group
     /// Writes and syncs the group, then runs the callbacks of its calls. If the log has already
     /// failed, writes nothing and passes the error to the callbacks.
     fn end_group(&mut self) {
@@ -372,6 +375,7 @@ impl Writer {
             self.make_spare();
         }
     }
+    // ANCHOR_END: end_group
 
     fn write_group(&mut self) -> io::Result<()> {
         let bytes = self.building.bytes();

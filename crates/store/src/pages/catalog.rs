@@ -132,6 +132,7 @@ impl Databases {
 }
 
 impl Catalog {
+    // ANCHOR: open
     /// Opens the databases of a data directory as its checkpoint record describes them.
     pub fn open(disk: Arc<dyn Disk>) -> Result<Catalog, PagesError> {
         disk.create_dir("databases")?;
@@ -174,6 +175,7 @@ impl Catalog {
             installed_at_start: Mutex::new(installed),
         })
     }
+    // ANCHOR_END: open
 
     /// Reads the checkpoint record of a data directory without opening the databases.
     pub fn recorded_on(disk: &dyn Disk) -> Result<(Applied, Vec<DatabaseDescription>), PagesError> {

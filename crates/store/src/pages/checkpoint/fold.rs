@@ -105,6 +105,7 @@ impl Store {
         Target { store: self.clone(), folded }
     }
 
+    // ANCHOR: checkpoint
     /// Moves the base to `target`, unless the copy is damaged. Returns the base's version
     /// afterwards.
     fn fold(&self, target: &Target) -> Result<u64, PagesError> {
@@ -135,6 +136,7 @@ impl Store {
         copied?;
         Ok(point.version)
     }
+    // ANCHOR_END: checkpoint
 
     /// Removes `NAME.ckpt` (step 6), after the checkpoint record is durable. If only some pages
     /// were copied into the base, `NAME.ckpt` is still needed and stays.

@@ -82,6 +82,7 @@ impl Store {
         self.catch_up(header, bytes, place)
     }
 
+    // ANCHOR: apply
     /// Like [`Store::apply`], but also applies the delta while the copy is marked as damaged. A
     /// repaired copy keeps that mark until it has caught up with the log through this method.
     pub fn catch_up(
@@ -106,6 +107,7 @@ impl Store {
         patched().map_err(|error| self.mark_apply_failure(error))?;
         Ok(ApplyOutcome::Applied)
     }
+    // ANCHOR_END: apply
 
     /// Moves `applied` over all `deltas` of the entry at `index`, if they are the oldest pending
     /// deltas. Never waits: if another thread holds a lock, changes nothing and returns `false`.
@@ -290,6 +292,7 @@ impl Store {
         })
     }
 
+    // ANCHOR: fence
     /// True when the delta was made on the applied version. All members get the same result. If the
     /// refused delta is this node's own, the versions above applied are dropped.
     fn fence(&self, header: &DeltaHeader) -> bool {
@@ -308,6 +311,7 @@ impl Store {
         }
         passes
     }
+    // ANCHOR_END: fence
 
     fn begin_patch(&self, header: &DeltaHeader, heap_bytes: usize) -> Result<Patch, PagesError> {
         let before = self.applied();

@@ -22,6 +22,7 @@ const GAP_BYTES_MIN: usize = 8;
 const KIND_RUNS: u8 = 0;
 const KIND_WHOLE: u8 = 1;
 
+// ANCHOR: header
 /// Header of a delta, before its pages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DeltaHeader {
@@ -40,6 +41,7 @@ pub struct DeltaHeader {
     /// Number of changed pages that follow.
     pub changed_count: u32,
 }
+// ANCHOR_END: header
 
 impl DeltaHeader {
     pub const BYTES: usize = 8 + 16 + 16 + 8 + 4 + 16 + 16 + 4;
