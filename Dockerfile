@@ -31,7 +31,7 @@ VOLUME /data
 ENV QUIRE_DATA_DIR=/data
 # The import of a dump sorts in temporary files, and the root may be read-only.
 ENV SQLITE_TMPDIR=/data
-# Lets published and forwarded ports reach the node: see docs/deploy.md.
+# Lets published and forwarded ports reach the node: see docs/docker.md.
 ENV QUIRE_IN_CONTAINER=true
 EXPOSE 9001
 STOPSIGNAL SIGTERM

@@ -211,8 +211,8 @@ impl SecretLine {
     fn oddity(&self) -> Option<&'static str> {
         let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
         Some(if self.keeps_marks {
-            "has an invisible character, which is part of this cluster's CA: see docs/security.md \
-             before you remove it"
+            "has an invisible character, which is part of this cluster's CA: see \
+             docs/compatibility.md before you remove it"
         } else if self.text.len() != 2 * DRAWN_BYTES || !self.text.bytes().all(is_digit) {
             "is not the 64 digits (0-9, a-f) that `quire cert secret` writes: quotes, a prefix, a \
              cut or a line break give another CA"

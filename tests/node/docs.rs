@@ -142,6 +142,72 @@ fn every_limit_and_timeout_is_explained() {
     assert!(missing.is_empty(), "docs/limits.md lacks rows for {missing:?}");
 }
 
+/// Each paragraph of config/node.toml has a comment, and the keys that it describes.
+fn settings_page(example: &str) -> String {
+    let mut page = "# Settings
+
+A node reads its settings from the file of `quire serve --config`. A variable such as
+`QUIRE_TIMEOUTS__BUSY` overrides the file, and a flag or `--set timeouts.busy=10s` overrides both.
+`quire config print` shows the values in effect, and `quire config check FILE` checks a file.
+
+An unknown key is an error. Words may have any letter case, and a size without a unit is in bytes.
+
+This page is generated from [config/node.toml](../config/node.toml), and shows each default.
+
+## General
+"
+    .to_owned();
+    let mut section = String::new();
+    for paragraph in example.split("\n\n") {
+        let mut comment = String::new();
+        let mut defaults = String::new();
+        let mut names = Vec::new();
+        for line in paragraph.lines() {
+            if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+                section = format!("{name}.");
+                page += &format!("\n## `{line}`\n");
+            } else if let Some(text) = line.strip_prefix("# ") {
+                comment += &format!("{}\n", text.replace('*', "\\*"));
+            } else if let Some((key, _)) = line[1..].split_once(" = ") {
+                names.push(format!("`{section}{key}`"));
+                defaults += &format!("{}\n", &line[1..]);
+            }
+        }
+        if !names.is_empty() {
+            page += &format!("\n### {}\n\n{comment}\n```toml\n{defaults}```\n", names.join(", "));
+        }
+    }
+    page
+}
+
+#[test]
+fn the_manual_has_each_setting() {
+    let page = settings_page(&read(&root().join("config/node.toml")));
+    let file = root().join("docs/settings.md");
+    if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
+        fs::write(&file, &page).unwrap();
+    }
+    assert!(page.contains("### `timeouts.busy`\n\nLongest wait"), "{page}");
+    assert!(read(&file) == page, "docs/settings.md is outdated: run with UPDATE_GOLDENFILES=1");
+}
+
+/// mdbook shows an empty excerpt for an anchor that is gone.
+#[test]
+fn each_excerpt_of_the_tour_has_its_anchors() {
+    let mut seen = 0;
+    for document in documents() {
+        for rest in read(&document).split("{{#include ").skip(1) {
+            let (path, anchor) = rest.split_once("}}").unwrap().0.split_once(':').unwrap();
+            let source = read(&document.with_file_name(path));
+            for mark in ["ANCHOR", "ANCHOR_END"] {
+                assert!(source.contains(&format!("// {mark}: {anchor}\n")), "{path}: {anchor}");
+            }
+            seen += 1;
+        }
+    }
+    assert!(seen > 0);
+}
+
 #[test]
 fn the_drawn_sizes_are_the_codes() {
     use quire_base::limits;

@@ -20,15 +20,19 @@ struct Manual {
     root: PathBuf,
     /// The program that runs the commands. The nodes always run today's.
     commands: PathBuf,
+    /// The page with the rolling upgrade, and its heading.
+    rolling_upgrade: (&'static str, &'static str),
 }
 
 impl Manual {
     fn today() -> Result<Manual> {
-        Ok(Manual { root: ROOT.into(), commands: program()?.canonicalize()? })
+        let rolling_upgrade = ("docs/rolling-upgrade.md", "# Try a rolling upgrade");
+        Ok(Manual { root: ROOT.into(), commands: program()?.canonicalize()?, rolling_upgrade })
     }
 
     fn of_last_release() -> Result<Manual> {
-        Ok(Manual { root: super::releases::manual(), ..Manual::today()? })
+        let rolling_upgrade = ("README.md", "## A rolling upgrade");
+        Ok(Manual { root: super::releases::manual(), rolling_upgrade, ..Manual::today()? })
     }
 
     fn read(&self, path: &str) -> Result<String> {
@@ -56,7 +60,7 @@ macro_rules! for_both_manuals {
 }
 
 for_both_manuals!(the_readme_and_the_tutorial_work_as_written, "curl", "needs curl");
-for_both_manuals!(the_readmes_rolling_upgrade_works_as_written);
+for_both_manuals!(the_rolling_upgrade_works_as_written);
 for_both_manuals!(each_guide_works_as_written, "curl", "needs curl");
 for_both_manuals!(the_program_with_our_go_driver_runs, "go", "needs go");
 for_both_manuals!(the_program_with_go_dqlite_runs, "go-dqlite", "needs go-dqlite");
@@ -198,19 +202,21 @@ impl Checkout {
 
 /// A newcomer starts `quire up` in a checkout, and types the README and then the tutorial.
 async fn the_readme_and_the_tutorial_work_as_written(manual: &Manual) -> Result<()> {
+    let readme = manual.read("README.md")?;
+    assert_eq!(blocks(&readme, "rust"), [manual.read("examples/first.rs")?]);
     let mut checkout = Checkout::start(manual).await?;
-    checkout.follow(&manual.read("README.md")?).await?;
+    checkout.follow(&readme).await?;
     checkout.up.wait_until_printed("starting it again in 100ms").await?;
     checkout.follow(&manual.read("docs/tutorial.md")?).await
 }
 
 /// The newcomer stops that cluster, starts it with a schema, and pastes the rolling upgrade.
-async fn the_readmes_rolling_upgrade_works_as_written(manual: &Manual) -> Result<()> {
-    let readme = manual.read("README.md")?;
-    let (_, section) = readme.split_once("## A rolling upgrade").context("the section")?;
+async fn the_rolling_upgrade_works_as_written(manual: &Manual) -> Result<()> {
+    let (page, heading) = manual.rolling_upgrade;
+    let page = manual.read(page)?;
+    let (_, section) = page.split_once(heading).context("the section")?;
     let [start, upgrade] = blocks(section, "sh")[..] else { anyhow::bail!("two scripts") };
     let (prepare, flags) = start.split_once("target/release/quire up").context("the start")?;
-    assert_eq!(blocks(section, "rust"), [manual.read("examples/first.rs")?]);
 
     let Checkout { up, addresses, dir } = Checkout::start(manual).await?;
     up.interrupt()?;
