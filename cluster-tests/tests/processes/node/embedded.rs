@@ -308,8 +308,9 @@ async fn a_failed_update_closes_all_gates_to_the_application() -> Result<()> {
         ensure!(refused.contains("UNIQUE constraint failed"), "{refused}");
     }
 
-    fs::write(site.path(0).join("patch.global.sql"), "DELETE FROM note WHERE id = 2;")?;
+    // A running node would find the file only after a pause, which grows with the machine's load.
     nodes.remove(1).stop().await;
+    fs::write(site.path(1).join("patch.global.sql"), "DELETE FROM note WHERE id = 2;")?;
     nodes.push(Node::start_with_schema(site.config(1), unique).await?);
     for node in &nodes {
         tokio::time::timeout(PATIENCE, node.wait_ready()).await??;
