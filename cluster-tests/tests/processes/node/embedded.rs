@@ -300,7 +300,9 @@ async fn a_failed_update_closes_all_gates_to_the_application() -> Result<()> {
     for node in &nodes {
         let has_failed = |gate: &Gate| matches!(gate, Gate::Failed(why) if why.contains("UNIQUE"));
         let mut gate = node.gate().context("no gate")?;
-        tokio::time::timeout(PATIENCE, gate.wait_for(has_failed)).await??;
+        // A member that misses the news gets it at the next attempt, whose pause grows with the load.
+        let failed = tokio::time::timeout(5 * PATIENCE, gate.wait_for(has_failed));
+        failed.await.context("a gate knows of no failure")??;
     }
     for node in &nodes {
         let notes = main_of(node, None).timeout(Duration::from_secs(1));
@@ -308,7 +310,6 @@ async fn a_failed_update_closes_all_gates_to_the_application() -> Result<()> {
         ensure!(refused.contains("UNIQUE constraint failed"), "{refused}");
     }
 
-    // A running node would find the file only after a pause, which grows with the machine's load.
     nodes.remove(1).stop().await;
     fs::write(site.path(1).join("patch.global.sql"), "DELETE FROM note WHERE id = 2;")?;
     nodes.push(Node::start_with_schema(site.config(1), unique).await?);
