@@ -44,7 +44,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::sqlite::connection::Counters;
-use crate::sqlite::{Cancel, Connection, Ran, Request, RowSink, Surplus, Value};
+use crate::sqlite::{Cancel, Connection, Ran, Request, RowSink, SqlText, Surplus, Value};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 use quire_base::{Freshness, Permission, limits};
@@ -66,7 +66,7 @@ use foreign_keys::ForeignKeyState;
 use no_rows::NoRows;
 use once::OnceTransaction;
 pub(crate) use private_copy::PrivateCopy;
-use route::Kind;
+use route::Route;
 pub(crate) use usage::Usage;
 use work::Work;
 pub(crate) use work::shape_of;
@@ -79,14 +79,6 @@ pub enum Answer<S> {
     Done(Ran, S),
     /// The sink is full, and more rows follow.
     More(S),
-}
-
-/// Connection on which a statement runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Route {
-    Reader,
-    Slot,
-    Own,
 }
 
 /// Result of trying a statement on one kind of connection.
@@ -294,12 +286,6 @@ impl Session {
         self.own_slot().is_some()
     }
 
-    /// Returns true if the caller may retry `sql` after a failure that executed nothing. That is
-    /// the case if `sql` is one statement, and the session has no transaction or own connection.
-    pub fn may_repeat(&self, sql: &str) -> bool {
-        self.is_plain() && only_statement(sql).is_ok()
-    }
-
     /// Returns true if the connection's state was lost. The client has to open the database again.
     /// That waits until the name has a database, because an Open would create a dropped one again.
     pub(crate) fn has_lost_state(&self) -> bool {
@@ -359,6 +345,7 @@ impl Session {
         }
 
         if let Ok(single) = only_statement(sql) {
+            let single = SqlText::new(single);
             let sink = NoRows::of(single);
             let work = Work::new(single, params, Surplus::Refused, self.request, cancel, sink);
             return Ok(self.run(work).await?.map(|answer| answer.ran()));
@@ -387,8 +374,9 @@ impl Session {
             let surplus = if is_last { Surplus::Refused } else { Surplus::Kept };
             let taken = if is_last { usize::MAX } else { sql::parameters(piece.text) };
             let given = params.by_ref().take(taken).collect();
-            let sink = NoRows::of(piece.text);
-            let work = Work::new(piece.text, given, surplus, self.request, cancel, sink);
+            let statement = SqlText::new(piece.text);
+            let sink = NoRows::of(statement);
+            let work = Work::new(statement, given, surplus, self.request, cancel, sink);
 
             // A long script must not hold the slot beyond the time limit of its transaction.
             self.expire_if_overdue();
@@ -451,10 +439,10 @@ impl Session {
     }
 
     /// Checks that `sql` is one statement, and that it may carry the request id, if any.
-    fn check_query<'a>(&mut self, sql: &'a str) -> Result<&'a str, Failure> {
+    fn check_query<'a>(&mut self, sql: &'a str) -> Result<SqlText<'a>, Failure> {
         let statement = only_statement(sql)?;
         self.check_request(statement)?;
-        Ok(statement)
+        Ok(SqlText::new(statement))
     }
 
     // ---- one statement
@@ -469,7 +457,7 @@ impl Session {
         self.writer = if is_background { Writer::Background } else { Writer::Client };
         self.contention.note_statement(work.verb);
         self.begin_statement()?;
-        if !self.client_transaction.admit(&work.sql)? {
+        if !self.client_transaction.admit(work.statement())? {
             // This is the ROLLBACK of a transaction that the node has rolled back already.
             return Ok(Draft::new(Answer::Done(Ran::default(), work.sink)));
         }
@@ -480,11 +468,7 @@ impl Session {
             Route::Own
         } else {
             self.follow_replacement()?;
-            match work.kind {
-                Kind::Own => Route::Own,
-                Kind::Write => Route::Slot,
-                Kind::ProbablyRead => Route::Reader,
-            }
+            work.route
         };
 
         loop {
@@ -572,7 +556,7 @@ impl Session {
         }
         self.usage.add(&done);
         self.depend_on(versions);
-        self.count(&work.sql, done.ran);
+        self.count(work.verb, done.ran);
         Ok(Attempt::Answer(Draft::new(Answer::Done(done.result?, work.sink))))
     }
 
@@ -605,12 +589,12 @@ impl Session {
     }
 
     /// Updates the counters after a statement that may have changed rows, even if it failed.
-    fn count(&mut self, sql: &str, ran: Option<Ran>) {
+    fn count(&mut self, verb: Verb, ran: Option<Ran>) {
         let Some(ran) = ran else { return };
         self.counters.last_insert_rowid = ran.last_insert_rowid;
         // The second condition is for DROP TABLE. If a foreign key may reference the table, SQLite
         // first deletes the rows, and counts them as changes.
-        if Verb::of(sql).counts_changes() || ran.total_changes > 0 {
+        if verb.counts_changes() || ran.total_changes > 0 {
             self.counters.changes = ran.changes;
             self.counters.total_changes += ran.total_changes;
         }
@@ -645,7 +629,7 @@ impl<S> Answer<S> {
 }
 
 /// Returns the statement in `sql`. Fails if there is none, or more than one.
-fn only_statement(sql: &str) -> Result<&str, Failure> {
+pub(crate) fn only_statement(sql: &str) -> Result<&str, Failure> {
     let start = sql::skip_blank(sql);
     if start.is_empty() {
         return Err(Failure::EmptyStatement);

@@ -59,7 +59,7 @@ use super::link::{Link, Published, Seen, View};
 use super::query::{Prepared, Statement, StatementCache};
 use super::stop::{Cancel, Stop, TimeLimit};
 use super::temp::TempSpace;
-use super::{pragma, tokens, vfs};
+use super::{SqlText, pragma, tokens, vfs};
 use changes::Recorder;
 use commit_veto::CommitVeto;
 use concurrent::targets::Numbering;
@@ -231,7 +231,7 @@ impl Connection {
     /// they are prepared.
     fn with_prepared<T>(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         with: impl FnOnce(&mut Statement) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let mut prepared = self.prepare(sql)?;
@@ -245,12 +245,12 @@ impl Connection {
 
     /// Takes a client's statement from the cache, or compiles it. Fails if the client may not run
     /// it.
-    fn prepare(&self, sql: &str) -> Result<Prepared, SqlError> {
-        let sql = self.before_statement(sql)?;
-        let cached = self.statements.borrow_mut().take(&sql).filter(|it| it.is_reusable);
+    fn prepare(&self, sql: SqlText<'_>) -> Result<Prepared, SqlError> {
+        let text = self.before_statement(sql)?;
+        let cached = self.statements.borrow_mut().take(&text).filter(|it| it.is_reusable);
         let prepared = match cached {
             Some(cached) => cached,
-            None => self.compile(&sql)?,
+            None => self.compile(SqlText::new(&text))?,
         };
 
         // The cache serves all users of the connection, so each use needs this check.
@@ -261,7 +261,7 @@ impl Connection {
     }
 
     /// Lets SQLite prepare `sql`, and finds out which permission the statement needs.
-    fn compile(&self, sql: &str) -> Result<Prepared, SqlError> {
+    fn compile(&self, sql: SqlText<'_>) -> Result<Prepared, SqlError> {
         let is_check = pragma::checks_integrity(sql);
         if is_check {
             self.prepare_for_check()?;
@@ -270,7 +270,7 @@ impl Connection {
         // Preparing may load the schema and the statistics of ANALYZE. If the budget of steps
         // interrupted that, SQLite would silently keep incomplete statistics.
         let prepare = |sql: &str| self.stop.uncounted(|| Statement::prepare(&self.raw, sql));
-        let statement = prepare(sql)?;
+        let statement = prepare(sql.text)?;
         self.refuse_client_functions(sql)?;
 
         let is_valid = |sql: &str| match prepare(sql) {
@@ -279,13 +279,13 @@ impl Connection {
             Err(error) => Err(error),
         };
         let needed = self.guard.needed(sql, statement.is_readonly(), is_valid)?;
-        let mut prepared = Prepared::new(sql, statement, needed);
+        let mut prepared = Prepared::new(sql.text, statement, needed);
         prepared.is_reusable = !is_check;
         Ok(prepared)
     }
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.
-    fn before_statement<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
+    fn before_statement<'a>(&self, sql: SqlText<'a>) -> Result<Cow<'a, str>, SqlError> {
         self.enter();
         // Clears what the VFS and the guard (`guard.rs`) recorded about the previous statement.
         self.link.begin_statement();
@@ -305,49 +305,58 @@ impl Connection {
         self.follow_schema(sql)?;
         self.watch_lost_rows(sql)?;
 
-        if Verb::of(sql) == Verb::Select {
-            return Ok(Cow::Borrowed(sql));
+        if sql.verb == Verb::Select {
+            return Ok(Cow::Borrowed(sql.text));
         }
         self.follow_recording(sql)?;
-        self.judge_text(sql)
+        self.check_and_rewrite(sql)
     }
 
     /// Refuses a statement if its text alone breaks a rule. Returns the text to prepare.
-    fn judge_text<'a>(&self, sql: &'a str) -> Result<Cow<'a, str>, SqlError> {
-        if matches!(Verb::of(sql), Verb::Insert | Verb::Update | Verb::Delete) {
-            return Ok(Cow::Borrowed(sql));
+    fn check_and_rewrite<'a>(&self, sql: SqlText<'a>) -> Result<Cow<'a, str>, SqlError> {
+        let text = sql.text;
+        match sql.verb {
+            Verb::Begin if let Some(word) = sql::concurrent_word(text) => {
+                // SQLite has no BEGIN CONCURRENT, and the session has already acted on that word.
+                // DEFERRED replaces it, so that `BEGIN CONCURRENT IMMEDIATE` stays a syntax error.
+                let rest = &text[tokens::offset(text, word) + word.len()..];
+                return Ok(Cow::Owned(format!("BEGIN DEFERRED{rest}")));
+            }
+            Verb::Create | Verb::Alter => {
+                if defines_reserved(text) && self.guard.permission() != Permission::Node {
+                    self.guard.note_denied("a definition with a reserved name (_quire_...)");
+                    return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
+                }
+                if let Some(index) = CreateIndex::parse(text) {
+                    // This may load the schema, which the budget of steps must not interrupt.
+                    return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
+                }
+            }
+            Verb::Analyze => self.statistics.note_statement(sql),
+            // EXPLAIN does not keep a PRAGMA from taking effect.
+            Verb::Pragma | Verb::Explain => return self.rewrite_pragma(sql),
+            _ => {}
         }
+        Ok(Cow::Borrowed(text))
+    }
 
-        if let Some(word) = sql::concurrent_word(sql) {
-            // The session knows the word. DEFERRED keeps a second kind, such as IMMEDIATE, an
-            // error.
-            let rest = &sql[tokens::offset(sql, word) + word.len()..];
-            return Ok(Cow::Owned(format!("BEGIN DEFERRED{rest}")));
-        }
-
-        if defines_reserved(sql) && self.guard.permission() != Permission::Node {
-            self.guard.note_denied("a definition with a reserved name (_quire_...)");
-            return Err(SqlError::new(ffi::SQLITE_AUTH, "not authorized"));
-        }
-
-        if let Some(instead) = self.switch_foreign_keys(sql)? {
+    /// Carries out the PRAGMAs that the node handles itself. Returns the text to prepare.
+    fn rewrite_pragma<'a>(&self, sql: SqlText<'a>) -> Result<Cow<'a, str>, SqlError> {
+        let text = sql.text;
+        if let Some(instead) = self.switch_foreign_keys(text)? {
             return Ok(Cow::Borrowed(instead));
         }
-        if let Some(instead) = self.note_client_function(sql)? {
+        if let Some(instead) = self.note_client_function(text)? {
             return Ok(Cow::Borrowed(instead));
-        }
-        if let Some(index) = CreateIndex::parse(sql) {
-            // This may load the schema, which the budget of steps must not interrupt.
-            return Ok(Cow::Owned(self.stop.uncounted(|| index.for_sqlite(&self.raw))?));
         }
         self.statistics.note_statement(sql);
-        if let Some(widened) = self.widen_optimize(sql)? {
+        if let Some(widened) = self.widen_optimize(text)? {
             return Ok(Cow::Owned(widened));
         }
-        if let Some(instead) = self.follow_secure_delete(sql) {
+        if let Some(instead) = self.follow_secure_delete(text) {
             return Ok(Cow::Borrowed(instead));
         }
-        let Some(replaced) = pragma::replace(sql) else { return Ok(Cow::Borrowed(sql)) };
+        let Some(replaced) = pragma::replace(text) else { return Ok(Cow::Borrowed(text)) };
         if let Some(timeout) = replaced.busy_timeout {
             self.guard.note_busy_timeout(timeout);
             self.set_busy_timeout(timeout)?;
@@ -369,7 +378,7 @@ impl Connection {
 
     /// Prepares `sql` without running it, and returns what SQLite knows about it.
     pub fn describe(&self, sql: &str) -> Result<Described, SqlError> {
-        let described = self.with_prepared(sql, |statement| {
+        let described = self.with_prepared(SqlText::new(sql), |statement| {
             Ok(Described {
                 readonly: statement.is_readonly(),
                 explain: statement.is_explain(),
@@ -398,7 +407,8 @@ impl Connection {
         sql: &str,
         sink: &mut dyn RowSink,
     ) -> Result<(), SqlError> {
-        let described = self.with_prepared(sql, |statement| tell_columns(statement, sink));
+        let described =
+            self.with_prepared(SqlText::new(sql), |statement| tell_columns(statement, sink));
         described.map(drop).map_err(|error| self.explain(error))
     }
 
@@ -409,7 +419,7 @@ impl Connection {
     /// Runs one statement, and cleans up if it has ended the transaction.
     fn prepare_and_step(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         surplus: Surplus,
         sink: &mut dyn RowSink,
@@ -453,14 +463,14 @@ impl Connection {
     /// needs them.
     fn step_numbered(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         surplus: Surplus,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let mut numbered = self.number(sql, params)?;
         let is_recorded = self.transcriber.add_step(sql, params, surplus, numbered.as_mut());
-        let sql = numbered.as_ref().map_or(sql, |numbered| &numbered.sql);
+        let sql = numbered.as_ref().map_or(sql, |numbered| SqlText::new(&numbered.sql));
 
         if is_recorded {
             // The transcript supplies the rowids, with the statement's other inputs.
@@ -479,13 +489,13 @@ impl Connection {
     /// Prepares and steps exactly this text.
     fn step_text(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         surplus: Surplus,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         let step = |statement: &mut Statement| self.step(sql, statement, params, surplus, sink);
-        if sql::control(sql).is_some() {
+        if sql.control().is_some() {
             // A client that has used up its memory must still be able to end its transaction.
             heap::unlimited(|| self.with_prepared(sql, step))
         } else {
@@ -496,7 +506,7 @@ impl Connection {
     /// Binds the parameters of a prepared statement, and steps it to its end.
     fn step(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         statement: &mut Statement,
         params: &[Value],
         surplus: Surplus,
@@ -512,7 +522,7 @@ impl Connection {
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
         self.note_scan(statement);
         if let Some(reporter) = &self.numbering.reporter
-            && (ran.is_err() || Verb::of(sql) == Verb::Rollback)
+            && (ran.is_err() || sql.verb == Verb::Rollback)
         {
             reporter.note_undone();
             if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_CONSTRAINT) {
@@ -527,7 +537,7 @@ impl Connection {
     /// Steps a statement that has its parameters. A write gets the safeguards that it needs.
     fn step_bound(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
@@ -537,7 +547,7 @@ impl Connection {
             return Ok(Ran { columns, rows, ..Ran::default() });
         }
 
-        if !Verb::of(sql).counts_changes() && Verb::of(sql) != Verb::Begin {
+        if !sql.verb.counts_changes() && sql.verb != Verb::Begin {
             self.numbering.note_schema_change();
         }
         self.protect_keys(sql)?;
@@ -548,7 +558,7 @@ impl Connection {
                 self.step_writing(sql, statement, sink)
             }
         };
-        self.following_lost_rows(sql, || self.refusing_uncertain_actions(sql, step))
+        self.following_lost_rows(sql, || self.refusing_uncertain_actions(sql.text, step))
     }
 
     /// Turns an error after the commit into success. SQLite can run out of memory or temporary

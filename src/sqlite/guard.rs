@@ -20,8 +20,8 @@ use parking_lot::Mutex;
 use rusqlite::ffi::SQLITE_ATTACH;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
-use super::pragma;
 use super::verdict::Verdict;
+use super::{SqlText, pragma};
 use quire_base::Permission;
 use quire_base::sql::RESERVED_PREFIX;
 pub(crate) use quire_base::sql::is_reserved;
@@ -278,13 +278,13 @@ impl Guard {
     /// `is_valid` says if SQLite can prepare another text.
     pub(crate) fn needed<E>(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         is_readonly: bool,
         is_valid: impl FnOnce(&str) -> Result<bool, E>,
     ) -> Result<Permission, E> {
         // R-tree prepares its own writes even for a query. So SQLite's flag must agree.
         let writes = !is_readonly && self.seen.writes_main.load(Ordering::Relaxed);
-        let needed = match Verb::of(sql) {
+        let needed = match sql.verb {
             Verb::Vacuum => Permission::Admin,
             _ if writes => Permission::Write,
             _ => Permission::Read,
@@ -292,7 +292,7 @@ impl Guard {
         let needed = needed.max(self.seen.needed.get());
         // A statement that is also valid with other names uses no reserved table.
         if needed < Permission::Admin
-            && let Some(renamed) = with_unused_reserved_names(sql, is_readonly)
+            && let Some(renamed) = with_unused_reserved_names(sql.text, is_readonly)
             && !is_valid(&renamed)?
         {
             return Ok(Permission::Admin);

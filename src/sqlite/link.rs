@@ -13,9 +13,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use parking_lot::Mutex;
 
 use quire_base::planted::{Bug, planted};
-use quire_base::sql;
 use quire_store::pages::{PagesError, Point, Snapshot, Store, Waiting};
 
+use super::SqlText;
 use super::concurrent::loaded::LoadedPages;
 
 /// Offset in page 1 of the schema version, which SQLite calls the schema cookie.
@@ -219,9 +219,9 @@ impl Link {
     /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its cached
     /// schema alone, with an error, a plan or a description, and then takes no snapshot.
     #[inline]
-    pub(super) fn read_schema_for(&self, sql: &str) {
+    pub(super) fn read_schema_for(&self, sql: SqlText<'_>) {
         // A snapshot was recorded when it was taken, and a reader has only applied versions.
-        if self.view == View::Applied || self.holds_version() || sql::control(sql).is_some() {
+        if self.view == View::Applied || self.holds_version() || sql.control().is_some() {
             return;
         }
         let newest = Some(self.newest()).filter(|_| !planted(Bug::CachedSchemaUnread));

@@ -43,6 +43,7 @@ pub(crate) use heap::ensure_installed as install_allocator;
 pub use heap::fail_allocation;
 pub use link::View;
 pub(crate) use link::{Link, Published, Seen};
+pub(crate) use quire_base::sql::classified::SqlText;
 pub(crate) use quire_base::sql::lexer as tokens;
 pub use quire_client::wire::{Value, ValueRef};
 pub use stop::{Cancel, TimeLimit};

@@ -14,11 +14,12 @@
 use std::borrow::Cow;
 use std::time::Duration;
 
+use super::SqlText;
 use super::tokens::{is_any, quoted};
 use super::verdict::Verdict;
 use quire_base::limits;
+use quire_base::sql::Verb;
 use quire_base::sql::pragma::Pragma;
-use quire_base::sql::{self, Verb};
 
 /// PRAGMAs that only read, with or without an argument.
 const INFORMING: &[&str] = &[
@@ -233,11 +234,10 @@ impl Optimize {
 }
 
 /// True when `sql` names a PRAGMA that checks the database, or that PRAGMA's table.
-pub(super) fn checks_integrity(sql: &str) -> bool {
+pub(super) fn checks_integrity(sql: SqlText<'_>) -> bool {
     const CHECKS: [&str; 4] =
         ["integrity_check", "quick_check", "pragma_integrity_check", "pragma_quick_check"];
-    matches!(Verb::of(sql), Verb::Pragma | Verb::Select)
-        && sql::words(sql).any(|word| is_any(word, &CHECKS))
+    matches!(sql.verb, Verb::Pragma | Verb::Select) && sql.has_any_word(&CHECKS)
 }
 
 /// True when `sql` is `PRAGMA optimize`. SQLite may report it as read-only, but it can run ANALYZE,
@@ -295,9 +295,9 @@ pub(crate) fn setting(sql: &str) -> Option<Setting> {
 }
 
 /// True when `sql` sets a value, and answers with a row that a request without rows may ignore.
-pub(crate) fn echoes_value(sql: &str) -> bool {
-    Verb::of(sql) == Verb::Pragma
-        && (replace(sql).is_some() || setting(sql).is_some_and(|it| it.name() == SECURE_DELETE))
+pub(crate) fn echoes_value(sql: SqlText<'_>) -> bool {
+    let sets_secure_delete = || setting(sql.text).is_some_and(|it| it.name() == SECURE_DELETE);
+    sql.verb == Verb::Pragma && (replace(sql.text).is_some() || sets_secure_delete())
 }
 
 /// Returns the mode that `PRAGMA auto_vacuum = ..` asks for.

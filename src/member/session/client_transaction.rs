@@ -8,7 +8,7 @@
 
 use rusqlite::ffi;
 
-use crate::sqlite::SqlError;
+use crate::sqlite::{SqlError, SqlText};
 use quire_base::Fate;
 use quire_base::phrases::ADVICE_ROLLBACK;
 use quire_base::sql::{self, Control, Verb};
@@ -51,8 +51,8 @@ impl FailedCommit {
 
     /// Refuses a statement that could make the client believe in its lost transaction. A ROLLBACK
     /// goes to [`ClientTransaction::admit_rollback`] instead.
-    fn admit(&mut self, statement: &str) -> Result<(), Failure> {
-        match sql::control(statement) {
+    fn admit(&mut self, statement: SqlText<'_>) -> Result<(), Failure> {
+        match statement.control() {
             Some(Control::Begin) => Ok(()),
             Some(Control::Commit) => {
                 // Only a client that believes in its transaction repeats the COMMIT.
@@ -64,7 +64,7 @@ impl FailedCommit {
             Some(Control::Savepoint) if !self.has_written => Err(needs_rollback(&self.message())),
             _ if self.seems_open => Err(needs_rollback(&self.message())),
             _ => {
-                self.has_written |= !sql::is_read_only(statement);
+                self.has_written |= !statement.is_read_only();
                 Ok(())
             }
         }
@@ -96,9 +96,9 @@ impl ClientTransaction {
 
     /// Returns true if the statement may run. False means success without running: that is the
     /// answer to the ROLLBACK of a transaction which the node has rolled back already.
-    pub(crate) fn admit(&mut self, statement: &str) -> Result<bool, Failure> {
+    pub(crate) fn admit(&mut self, statement: SqlText<'_>) -> Result<bool, Failure> {
         let rolls_back =
-            || sql::control(statement) == Some(Control::Rollback) && sql::is_bare_end(statement);
+            || statement.control() == Some(Control::Rollback) && sql::is_bare_end(statement.text);
         match self {
             ClientTransaction::None | ClientTransaction::Open { .. } => Ok(true),
             _ if rolls_back() => std::mem::take(self).admit_rollback(),
@@ -137,13 +137,18 @@ impl ClientTransaction {
 
     /// Updates the state after a statement. `is_open` is true if SQLite has an open transaction
     /// now.
-    pub(crate) fn follow(&mut self, statement: &str, is_open: bool, error: Option<&SqlError>) {
+    pub(crate) fn follow(
+        &mut self,
+        statement: SqlText<'_>,
+        is_open: bool,
+        error: Option<&SqlError>,
+    ) {
         match self {
             // Only the client's COMMIT or ROLLBACK leaves this state: see `admit`.
             ClientTransaction::Ended { .. } => {}
             ClientTransaction::Open { .. } if is_open => {}
             // The statement has ended the transaction: as the client has asked, or by an error.
-            ClientTransaction::Open { .. } => match (sql::control(statement), error) {
+            ClientTransaction::Open { .. } => match (statement.control(), error) {
                 (Some(Control::Rollback), _) | (Some(Control::Commit | Control::Release), None) => {
                     *self = ClientTransaction::None;
                 }
@@ -152,8 +157,8 @@ impl ClientTransaction {
             },
             // The statement has begun a transaction.
             _ if is_open => {
-                let is_savepoint = sql::control(statement) == Some(Control::Savepoint);
-                let savepoint = if is_savepoint { sql::savepoint(statement) } else { None };
+                let is_savepoint = statement.control() == Some(Control::Savepoint);
+                let savepoint = if is_savepoint { sql::savepoint(statement.text) } else { None };
                 *self = ClientTransaction::Open { savepoint };
             }
             _ => {}
@@ -221,10 +226,10 @@ fn may_end_transaction(failure: &Failure) -> bool {
 }
 
 /// True for COMMIT, and for the RELEASE of `opener`, the savepoint that began the transaction.
-fn commits(statement: &str, opener: Option<&str>) -> bool {
-    match Verb::of(statement) {
+fn commits(statement: SqlText<'_>, opener: Option<&str>) -> bool {
+    match statement.verb {
         Verb::Commit => true,
-        Verb::Release => opener.is_some() && sql::savepoint(statement).as_deref() == opener,
+        Verb::Release => opener.is_some() && sql::savepoint(statement.text).as_deref() == opener,
         _ => false,
     }
 }
@@ -362,7 +367,7 @@ mod tests {
 
     fn ended(begin: &str) -> ClientTransaction {
         let mut client = ClientTransaction::default();
-        client.follow(begin, true, None);
+        client.follow(SqlText::new(begin), true, None);
         client.end("it was idle for too long");
         client
     }
@@ -373,11 +378,11 @@ mod tests {
         for (end, runs) in [("ROLLBACK", Some(false)), ("COMMIT", None), ("end;", None)] {
             let mut client = ended("BEGIN");
             for refused in ["INSERT INTO t VALUES(1)", "BEGIN", "ROLLBACK TO a", "RELEASE a"] {
-                assert!(client.admit(refused).is_err(), "{refused}");
+                assert!(client.admit(SqlText::new(refused)).is_err(), "{refused}");
             }
-            assert!(client.admit("ROLLBACK\nDELETE FROM t").is_err());
-            assert_eq!(client.admit(end).ok(), runs, "{end}");
-            assert_eq!(client.admit("INSERT INTO t VALUES(1)").ok(), Some(true));
+            assert!(client.admit(SqlText::new("ROLLBACK\nDELETE FROM t")).is_err());
+            assert_eq!(client.admit(SqlText::new(end)).ok(), runs, "{end}");
+            assert_eq!(client.admit(SqlText::new("INSERT INTO t VALUES(1)")).ok(), Some(true));
         }
     }
 
@@ -385,20 +390,23 @@ mod tests {
     #[test]
     fn a_transaction_begun_by_a_savepoint_ends_with_it() {
         let mut client = ended("SAVEPOINT \"a\"");
-        assert!(client.admit("RELEASE b").is_err() && client.admit("ROLLBACK TO a").is_err());
+        assert!(
+            client.admit(SqlText::new("RELEASE b")).is_err()
+                && client.admit(SqlText::new("ROLLBACK TO a")).is_err()
+        );
         assert!(matches!(client, ClientTransaction::Ended { .. }));
-        assert!(client.admit("RELEASE SAVEPOINT a").is_err());
+        assert!(client.admit(SqlText::new("RELEASE SAVEPOINT a")).is_err());
         assert!(client.is_none());
     }
 
     #[test]
     fn statements_that_end_their_transaction_are_told_apart() {
         let mut client = ClientTransaction::default();
-        client.follow("BEGIN", true, None);
-        client.follow("COMMIT", false, None);
+        client.follow(SqlText::new("BEGIN"), true, None);
+        client.follow(SqlText::new("COMMIT"), false, None);
         assert!(matches!(client, ClientTransaction::None));
-        client.follow("BEGIN", true, None);
-        client.follow("INSERT OR ROLLBACK INTO t VALUES(1)", false, None);
+        client.follow(SqlText::new("BEGIN"), true, None);
+        client.follow(SqlText::new("INSERT OR ROLLBACK INTO t VALUES(1)"), false, None);
         assert!(matches!(client, ClientTransaction::Ended { .. }));
     }
 
@@ -428,7 +436,7 @@ mod tests {
     fn a_commit_in_doubt_stays_in_doubt() {
         let mut client = ClientTransaction::default();
         client.fail_commit(&Failure::LeadershipLost);
-        assert!(matches!(client.admit("COMMIT"), Err(Failure::LeadershipLost)));
-        assert_eq!(client.admit("ROLLBACK").ok(), Some(true));
+        assert!(matches!(client.admit(SqlText::new("COMMIT")), Err(Failure::LeadershipLost)));
+        assert_eq!(client.admit(SqlText::new("ROLLBACK")).ok(), Some(true));
     }
 }

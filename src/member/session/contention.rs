@@ -11,7 +11,7 @@ use std::sync::Arc;
 use rusqlite::ffi;
 
 use crate::sqlite::connection::OtherWriters;
-use crate::sqlite::{Counting, SqlError};
+use crate::sqlite::{Counting, SqlError, SqlText};
 use quire_base::memory::Account;
 use quire_base::sql::{self, Verb};
 
@@ -58,12 +58,12 @@ impl Outlook {
     pub(crate) fn of<'a>(statements: impl IntoIterator<Item = &'a str>) -> Outlook {
         let mut outlook = Outlook::default();
         let mut may_write = false;
-        for statement in statements {
-            match Verb::of(statement) {
+        for statement in statements.into_iter().map(SqlText::new) {
+            match statement.verb {
                 Verb::Commit => outlook.commits += 1,
                 Verb::Release => outlook.releases += 1,
                 Verb::Begin | Verb::Savepoint | Verb::Rollback => {}
-                _ => may_write = may_write || !sql::is_read_only(statement),
+                _ => may_write = may_write || !statement.is_read_only(),
             }
         }
 
@@ -128,15 +128,14 @@ impl Contention {
 
     /// Examines the BEGIN or SAVEPOINT that is about to open a transaction. Returns true if the
     /// transaction falls back, and so should take the slot first.
-    pub(super) fn open(&mut self, sql: &str) -> bool {
-        let is_begin = Verb::of(sql) == Verb::Begin;
+    pub(super) fn open(&mut self, sql: SqlText<'_>) -> bool {
+        let is_begin = sql.verb == Verb::Begin;
         // A transaction that a SAVEPOINT opens can also end with a RELEASE.
         let ends_in_request = self.outlook.commits > 0 || (!is_begin && self.outlook.releases > 0);
         // In libSQL's syntax, BEGIN READONLY promises not to write.
-        let only_reads =
-            is_begin && sql::words(sql).any(|word| word.eq_ignore_ascii_case("READONLY"));
+        let only_reads = is_begin && sql.has_any_word(&["READONLY"]);
 
-        self.is_explicit = sql::concurrent_word(sql).is_some();
+        self.is_explicit = sql::concurrent_word(sql.text).is_some();
         self.fallback = if only_reads {
             None
         } else if is_begin && self.must_retry_with_slot {
@@ -153,7 +152,7 @@ impl Contention {
     /// reason, if the transaction would otherwise have been concurrent.
     pub(super) fn begin_with_slot(
         &mut self,
-        begin: &str,
+        begin: SqlText<'_>,
         database: &Database,
         account: &Arc<Account>,
     ) -> Option<Fallback> {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use crate::sqlite::connection::Described;
-use crate::sqlite::{Cancel, Connection, RowSink, SqlError};
+use crate::sqlite::{Cancel, Connection, RowSink, SqlError, SqlText};
 use quire_base::sql::{self, Verb};
 
 use super::super::Failure;
@@ -15,7 +15,7 @@ use super::super::database::Borrowed;
 use super::client_transaction::Ending;
 use super::exit::{Draft, Drafted};
 use super::no_rows::NoRows;
-use super::route::{Kind, begins_writing};
+use super::route::{Route, begins_writing};
 use super::work::Work;
 use super::{Own, Session, only_statement};
 
@@ -51,8 +51,9 @@ impl Session {
     ) -> Drafted<(Described, Option<S>)> {
         self.begin_statement()?;
         // Preparing a PRAGMA can change a setting, and so end the transcript.
-        self.before_setting(&statement, &Cancel::default()).await?;
-        let needs_schema = sql::control(&statement).is_none();
+        let sql = SqlText::new(&statement);
+        self.before_setting(sql, &Cancel::default()).await?;
+        let needs_schema = sql.control().is_none();
         if needs_schema && !self.holds_snapshot() {
             self.wait_until_fresh().await?;
         }
@@ -138,11 +139,11 @@ impl Session {
 
     /// Returns true if the statement will write on the session's own connection.
     pub(super) async fn will_write<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
-        if work.kind != Kind::ProbablyRead {
-            return Ok(work.kind == Kind::Write || begins_writing(&work.sql));
+        if work.route != Route::Reader {
+            return Ok(work.route == Route::Slot || begins_writing(work.statement()));
         }
         // Preparing a lone query here would make its answer wait for the head's schema.
-        let is_read_only = sql::is_read_only(&work.sql);
+        let is_read_only = work.statement().is_read_only();
         if is_read_only && work.verb != Verb::Explain && work.request.is_none() {
             return Ok(false);
         }

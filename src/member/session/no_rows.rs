@@ -2,7 +2,7 @@
 
 use rusqlite::ffi;
 
-use crate::sqlite::{Columns, RowSink, SqlError, ValueRef, pragma};
+use crate::sqlite::{Columns, RowSink, SqlError, SqlText, ValueRef, pragma};
 use quire_client::wire::code;
 
 /// Sink for requests that expect no rows. A row causes an error.
@@ -12,7 +12,7 @@ pub(super) struct NoRows {
 }
 
 impl NoRows {
-    pub(super) fn of(sql: &str) -> NoRows {
+    pub(super) fn of(sql: SqlText<'_>) -> NoRows {
         NoRows { of_setting: pragma::echoes_value(sql) }
     }
 }

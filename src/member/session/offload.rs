@@ -9,7 +9,7 @@ use std::time::Duration;
 use rusqlite::ffi;
 use tokio::sync::Notify;
 
-use crate::sqlite::{Cancel, Ran, RowSink, SqlError};
+use crate::sqlite::{Cancel, Ran, RowSink, SqlError, SqlText};
 
 use super::super::Failure;
 use super::super::database::Borrowed;
@@ -109,7 +109,11 @@ impl Session {
         self.follow_settings();
         // The read may have ended the transaction: SQLite can roll back even after a query, if
         // memory or disk space runs out.
-        self.client_transaction.follow("", self.in_transaction(), read.as_ref().err());
+        self.client_transaction.follow(
+            SqlText::new(""),
+            self.in_transaction(),
+            read.as_ref().err(),
+        );
         let Some(ran) = read? else {
             self.reading = Some(Reading::Own);
             return Ok(Draft::new(Answer::More(sink)));

@@ -8,13 +8,13 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use crate::sqlite::{Ran, Request, Retention, Stored};
+use crate::sqlite::{Ran, Request, Retention, SqlText, Stored};
 use quire_base::phrases::ID_USED_BY_STATEMENT;
-use quire_base::sql::{self, Verb};
+use quire_base::sql::Verb;
 use quire_base::{Permission, RequestId, limits};
 
 use super::super::Failure;
-use super::route::{Kind, kind_of};
+use super::route::{Route, route_of};
 use super::{Session, only_statement};
 
 const ONE_STATEMENT: &str = "a request id goes with one statement, or with the BEGIN of a \
@@ -92,7 +92,7 @@ impl Session {
     /// Sets the counters, such as `last_insert_rowid()`, as if `sql` had run in this session. `ran`
     /// is its stored result.
     pub(crate) fn count_stored(&mut self, sql: &str, ran: Ran) {
-        self.count(sql, Some(ran));
+        self.count(Verb::of(sql), Some(ran));
         if let Some(own) = &self.own {
             own.connection().seed(&self.counters);
         }
@@ -111,20 +111,14 @@ impl Session {
     }
 
     fn check_carries(&self, sql: &str) -> Result<(), Failure> {
-        let sql = sql::skip_blank(sql);
         if self.in_transaction() {
             return Err(Failure::Once(NOT_WITHIN));
         }
-        let kind = kind_of(sql);
-        if only_statement(sql).is_err() {
-            return Err(Failure::Once(ONE_STATEMENT));
+        let sql = SqlText::new(only_statement(sql).map_err(|_| Failure::Once(ONE_STATEMENT))?);
+        if route_of(sql) == Route::Own && !matches!(sql.verb, Verb::Begin | Verb::Rollback) {
+            return Err(Failure::Once(NOT_THIS));
         }
-        match kind {
-            Kind::Own if !matches!(Verb::of(sql), Verb::Begin | Verb::Rollback) => {
-                Err(Failure::Once(NOT_THIS))
-            }
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     /// Looks up the request id before BEGIN. If the transaction was already executed, returns an

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use rusqlite::ffi;
 
-use crate::sqlite::{RowSink, SqlError};
+use crate::sqlite::{RowSink, SqlError, SqlText};
 use quire_base::limits;
 use quire_base::planted::{Bug, planted};
-use quire_base::sql::{self, Verb};
+use quire_base::sql::Verb;
 
 use super::super::Failure;
 use super::exit::{Draft, Drafted};
-use super::route::Kind;
+use super::route::Route;
 use super::work::{Done, Work};
 use super::{Answer, Own, Reading, Session};
 
@@ -43,7 +43,7 @@ impl Session {
             return Box::pin(self.query_alone(work)).await;
         }
         let Some(own) = self.own.take() else { return Err(Failure::NotLeader.into()) };
-        if !writes && work.kind == Kind::ProbablyRead {
+        if !writes && work.route == Route::Reader {
             return self.query_on_own(own, work).await;
         }
 
@@ -80,12 +80,12 @@ impl Session {
         self.database.note_quick(shape, was_quick && done.result.is_ok());
 
         self.usage.add(&done);
-        self.count(&work.sql, done.ran);
+        self.count(work.verb, done.ran);
         self.after_once(work.request.is_some(), commits);
         if begins && done.result.is_ok() {
-            self.begin_transcript(&work.sql);
+            self.begin_transcript(work.statement());
         }
-        self.after_own(&work.sql, done.result.as_ref().err());
+        self.after_own(work.statement(), done.result.as_ref().err());
 
         let has_written = self.own_connection().is_some_and(|connection| connection.is_writing());
         if writes && !has_written && !self.contention.must_keep_slot() {
@@ -129,7 +129,7 @@ impl Session {
 
         self.usage.has_scanned |= own.connection().take_has_scanned();
         self.own = Some(own);
-        self.after_own(&work.sql, ran.as_ref().err());
+        self.after_own(work.statement(), ran.as_ref().err());
         Ok(Draft::new(Answer::Done(ran?, work.sink)))
     }
 
@@ -162,7 +162,7 @@ impl Session {
 
     /// Updates the session's settings and transaction state after a statement on the own
     /// connection.
-    fn after_own(&mut self, sql: &str, error: Option<&SqlError>) {
+    fn after_own(&mut self, sql: SqlText<'_>, error: Option<&SqlError>) {
         self.follow_settings();
 
         let has_old_snapshot = error.is_some_and(|error| error.code == ffi::SQLITE_BUSY_SNAPSHOT);
@@ -177,7 +177,7 @@ impl Session {
         let Some(connection) = self.own_connection() else { return };
         // BEGIN and SAVEPOINT show nothing. If the transaction has a snapshot, its next statement
         // depends on that. If not, what they have looked up is of no use to it.
-        let shows_nothing = error.is_none() && self.in_transaction() && sql::control(sql).is_some();
+        let shows_nothing = error.is_none() && self.in_transaction() && sql.control().is_some();
         if !shows_nothing {
             self.depend_on_own();
         } else if !self.holds_snapshot() {
@@ -194,7 +194,7 @@ impl Session {
 
         self.client_transaction.follow(sql, self.in_transaction(), error);
         if !self.in_transaction() {
-            if error.is_none() && Verb::of(sql) == Verb::Commit {
+            if error.is_none() && sql.verb == Verb::Commit {
                 // Return the connection now, so that the next writer can use it while this answer
                 // waits for the quorum.
                 self.give_back();

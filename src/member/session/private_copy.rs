@@ -13,8 +13,8 @@ use rusqlite::ffi;
 use super::no_rows::NoRows;
 use super::work::{Work, bytes_of};
 use crate::sqlite::{
-    Cancel, Columns, Connection, ConnectionOptions, Link, Ran, RowSink, SqlError, Surplus, Value,
-    ValueRef, View,
+    Cancel, Columns, Connection, ConnectionOptions, Link, Ran, RowSink, SqlError, SqlText, Surplus,
+    Value, ValueRef, View,
 };
 use quire_base::memory::{Account, Held};
 use quire_base::{Executor, Permission, phrases};
@@ -88,13 +88,14 @@ struct Transaction {
 impl Transaction {
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
-        sql: &str,
+        sql: SqlText<'_>,
         params: Vec<Value>,
         sink: S,
     ) -> Result<(Ran, S), DatabaseError> {
         let mut work = Work::new(sql, params, Surplus::Refused, None, &self.cancel, sink);
         work.keys.is_migration = true;
-        work.keys.are_chosen = std::mem::replace(&mut self.is_next_chosen, sql == FIRE_ACTIONS);
+        work.keys.are_chosen =
+            std::mem::replace(&mut self.is_next_chosen, sql.text == FIRE_ACTIONS);
 
         let connection = self.connection.take().ok_or_else(ended)?;
         let write = move || (work.write(&connection).result, work.sink, connection);
@@ -126,6 +127,7 @@ impl Drop for Transaction {
 impl Tx for Transaction {
     fn execute<'a>(&'a mut self, sql: &'a str, params: Vec<Value>) -> Answer<'a, u64> {
         Box::pin(async move {
+            let sql = SqlText::new(sql);
             let (ran, _) = self.run(sql, params, NoRows::of(sql)).await?;
             Ok(ran.changes)
         })
@@ -135,7 +137,8 @@ impl Tx for Transaction {
         Box::pin(async move {
             let held = self.account.hold_nothing();
             let sink = Collected { columns: Vec::new(), rows: Vec::new(), held };
-            let (_, Collected { columns, rows, .. }) = self.run(sql, params, sink).await?;
+            let (_, Collected { columns, rows, .. }) =
+                self.run(SqlText::new(sql), params, sink).await?;
             Ok(Rows::new(columns, rows))
         })
     }

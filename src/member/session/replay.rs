@@ -35,9 +35,9 @@ use rusqlite::ffi;
 
 use crate::metrics::series;
 use crate::sqlite::connection::Replayed;
-use crate::sqlite::{Budget, Cancel, Connection, SqlError};
+use crate::sqlite::{Budget, Cancel, Connection, SqlError, SqlText};
 use quire_base::Permission;
-use quire_base::sql::{self, Control, Verb};
+use quire_base::sql::{Control, Verb};
 
 use super::super::Failure;
 use super::super::executor::{Job, explain_displaced};
@@ -74,7 +74,7 @@ impl Session {
 
     /// Starts to record the transaction that the statement `begin` has just begun, so that it can
     /// be replayed. A transaction that holds the slot, or that may not write, needs no record.
-    pub(super) fn begin_transcript(&mut self, begin: &str) {
+    pub(super) fn begin_transcript(&mut self, begin: SqlText<'_>) {
         if self.permission <= Permission::Read {
             return;
         }
@@ -113,7 +113,7 @@ impl Session {
     /// then.
     pub(super) async fn before_setting(
         &mut self,
-        sql: &str,
+        sql: SqlText<'_>,
         cancel: &Cancel,
     ) -> Result<(), Failure> {
         if self.transcribing().is_some_and(|connection| connection.would_change_replay(sql)) {
@@ -124,9 +124,9 @@ impl Session {
 
     /// Waits until the applied version is fresh enough, if `sql` is about to take the snapshot of a
     /// concurrent transaction. Like a reader, such a transaction reads that version, and not head.
-    pub(super) async fn before_snapshot(&mut self, sql: &str) -> Result<(), Failure> {
+    pub(super) async fn before_snapshot(&mut self, sql: SqlText<'_>) -> Result<(), Failure> {
         let lacks_snapshot = self.concurrent().is_some() && !self.holds_snapshot();
-        if !lacks_snapshot || sql::control(sql).is_some() {
+        if !lacks_snapshot || sql.control().is_some() {
             return Ok(());
         }
         self.wait_until_fresh().await
@@ -147,7 +147,7 @@ impl Session {
         }
 
         // Keep recording as long as a replay can repeat the statement.
-        let control = sql::control(&work.sql);
+        let control = work.statement().control();
         let can_record = match control {
             Some(Control::Rollback) => true,
             Some(Control::Commit) => false,

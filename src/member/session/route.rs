@@ -3,44 +3,45 @@
 //!
 //! *Invariant*: the functions are pure.
 
-use crate::sqlite::pragma;
+use crate::sqlite::{SqlText, pragma};
 use quire_base::sql::{self, Verb};
 
+/// Connection on which a statement runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
-    /// Needs a connection of the session's own.
+pub(crate) enum Route {
+    /// For what looks like a read. Preparing may show that it writes, as `WITH .. INSERT` does.
+    Reader,
+    /// For writes. This is the default, also for text that is not valid SQL.
+    Slot,
+    /// The session's own connection.
     Own,
-    /// Treated as a write. This is the default, also for text that is not valid SQL.
-    Write,
-    /// Looks like a read. Preparing may show that it writes, as `WITH .. INSERT` does.
-    ProbablyRead,
 }
 
-pub(crate) fn kind_of(sql: &str) -> Kind {
-    match Verb::of(sql) {
+pub(crate) fn route_of(sql: SqlText<'_>) -> Route {
+    match sql.verb {
         Verb::Begin
         | Verb::Rollback
         | Verb::Commit
         | Verb::Savepoint
         | Verb::Release
         | Verb::Attach
-        | Verb::Vacuum => Kind::Own,
-        Verb::Select | Verb::With | Verb::Explain => Kind::ProbablyRead,
-        Verb::Pragma if !pragma::writes(sql) => Kind::ProbablyRead,
-        _ => Kind::Write,
+        | Verb::Vacuum => Route::Own,
+        Verb::Select | Verb::With | Verb::Explain => Route::Reader,
+        Verb::Pragma if !pragma::writes(sql.text) => Route::Reader,
+        _ => Route::Slot,
     }
 }
 
 /// Returns true for BEGIN IMMEDIATE, BEGIN EXCLUSIVE, VACUUM and a PRAGMA that writes. They need
 /// the write slot from their start, but SQLite may report them as read-only.
-pub(crate) fn begins_writing(sql: &str) -> bool {
-    match Verb::of(sql) {
+pub(crate) fn begins_writing(sql: SqlText<'_>) -> bool {
+    match sql.verb {
         Verb::Begin => {
-            let second = sql::words(sql).nth(1).unwrap_or_default();
+            let second = sql::words(sql.text).nth(1).unwrap_or_default();
             ["IMMEDIATE", "EXCLUSIVE"].iter().any(|word| word.eq_ignore_ascii_case(second))
         }
         Verb::Vacuum => true,
-        Verb::Pragma => pragma::writes(sql),
+        Verb::Pragma => pragma::writes(sql.text),
         _ => false,
     }
 }
@@ -51,13 +52,15 @@ mod tests {
 
     #[test]
     fn first_words() {
-        assert_eq!(kind_of("-- hi\n begin immediate"), Kind::Own);
-        assert_eq!(kind_of("insert into t values(1)"), Kind::Write);
-        assert_eq!(kind_of("SELECT 1"), Kind::ProbablyRead);
-        assert_eq!(kind_of("rollback;"), Kind::Own);
+        let route_of = |sql| route_of(SqlText::new(sql));
+        let begins_writing = |sql| begins_writing(SqlText::new(sql));
+        assert_eq!(route_of("-- hi\n begin immediate"), Route::Own);
+        assert_eq!(route_of("insert into t values(1)"), Route::Slot);
+        assert_eq!(route_of("SELECT 1"), Route::Reader);
+        assert_eq!(route_of("rollback;"), Route::Own);
         assert!(begins_writing("BEGIN /* x */ IMMEDIATE") && !begins_writing("BEGIN"));
         assert!(begins_writing("begin exclusive") && !begins_writing("BEGIN DEFERRED"));
         // `PRAGMA optimize` may run ANALYZE, which writes. SQLite may still report it as read-only.
-        assert!(kind_of("PRAGMA optimize") == Kind::Write && begins_writing("PRAGMA optimize"));
+        assert!(route_of("PRAGMA optimize") == Route::Slot && begins_writing("PRAGMA optimize"));
     }
 }

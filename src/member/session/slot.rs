@@ -25,7 +25,7 @@ impl Session {
     /// the run-ahead window and for the write slot. Returns true if the statement will write.
     pub(super) async fn prepare_own<S>(&mut self, work: &Work<S>) -> Result<bool, Failure> {
         let only_reads = self.permission == Permission::Read;
-        let is_immediate = work.verb == Verb::Begin && begins_writing(&work.sql);
+        let is_immediate = work.verb == Verb::Begin && begins_writing(work.statement());
         if only_reads && is_immediate {
             let why = format!("{NOT_AUTHORIZED}a transaction that writes needs the role write");
             return Err(SqlError::new(ffi::SQLITE_AUTH, &why).into());
@@ -44,7 +44,7 @@ impl Session {
             self.dependencies.check_level(&self.member, self.level).await?;
         }
 
-        let falls_back = opens && self.contention.open(&work.sql);
+        let falls_back = opens && self.contention.open(work.statement());
         if self.own.is_none() && is_immediate {
             // This takes a connection too, but only after the wait.
             self.take_slot(&work.cancel).await?;
@@ -53,8 +53,8 @@ impl Session {
         self.ensure_own()?;
 
         // `will_write` prepares the statement, which can change a setting or take the snapshot.
-        self.before_setting(&work.sql, &work.cancel).await?;
-        self.before_snapshot(&work.sql).await?;
+        self.before_setting(work.statement(), &work.cancel).await?;
+        self.before_snapshot(work.statement()).await?;
         let writes = self.will_write(work).await?;
 
         // A statement that goes into a transcript needs no slot, even if it writes.

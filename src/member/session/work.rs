@@ -12,11 +12,11 @@ use crate::sqlite::connection::Surplus;
 use crate::sqlite::connection::foreign_keys::{Actions, KeyRules, dropped_table};
 use crate::sqlite::{
     BatchStatement, Budget, Cancel, Connection, Delivery, Invocation, Ran, Request, RowSink,
-    SqlError, Statements, Value,
+    SqlError, SqlText, Statements, Value,
 };
 use quire_base::sql::{self, Verb};
 
-use super::route::{Kind, kind_of};
+use super::route::{Route, route_of};
 
 /// A write may run on a thread that serves sockets only if its text and parameters together have at
 /// most this many bytes.
@@ -50,8 +50,8 @@ pub(crate) struct Work<S> {
     /// first statement.
     pub sql: Arc<str>,
     pub verb: Verb,
-    /// Kind of the statement. A batch counts as a write.
-    pub kind: Kind,
+    /// Connection to try first. A batch counts as a write.
+    pub route: Route,
     params: Vec<Value>,
     surplus: Surplus,
     /// Statements of a batch. They run instead of `sql`.
@@ -94,6 +94,10 @@ pub(crate) struct Done {
 }
 
 impl<S> Work<S> {
+    pub(crate) fn statement(&self) -> SqlText<'_> {
+        SqlText { text: &self.sql, verb: self.verb }
+    }
+
     pub(crate) fn params(&self) -> &[Value] {
         &self.params
     }
@@ -107,7 +111,7 @@ impl<S> Work<S> {
 
 impl<S: RowSink> Work<S> {
     pub(crate) fn new(
-        sql: &str,
+        sql: SqlText<'_>,
         params: Vec<Value>,
         surplus: Surplus,
         request: Option<Request>,
@@ -115,9 +119,9 @@ impl<S: RowSink> Work<S> {
         sink: S,
     ) -> Box<Work<S>> {
         Box::new(Work {
-            sql: sql.into(),
-            verb: Verb::of(sql),
-            kind: kind_of(sql),
+            sql: sql.text.into(),
+            verb: sql.verb,
+            route: route_of(sql),
             params,
             surplus,
             batch: Vec::new(),
@@ -138,10 +142,10 @@ impl<S: RowSink> Work<S> {
     ) -> Box<Work<S>> {
         let counts = |statement: &&BatchStatement| Verb::of(&statement.sql).counts_changes();
         let representative = batch.iter().rfind(counts).or(batch.first());
-        let sql = representative.map_or("", |statement| &statement.sql);
+        let sql = SqlText::new(representative.map_or("", |statement| &statement.sql));
 
         let work = Work::new(sql, Vec::new(), Surplus::Refused, request, cancel, sink);
-        Box::new(Work { kind: Kind::Write, batch, ..*work })
+        Box::new(Work { route: Route::Slot, batch, ..*work })
     }
 
     /// Returns a hash of the text without its literals, plus the length of a batch. The node uses
@@ -162,9 +166,10 @@ impl<S: RowSink> Work<S> {
         &mut self,
         connection: &Connection,
     ) -> Option<Result<Ran, SqlError>> {
-        let Work { sql, params, surplus, cancel, sink, .. } = self;
-        let query = Invocation::new(sql, params, *surplus);
-        if_within_budget(connection.execute(query, Budget::Short, cancel, sink))
+        let sql = SqlText { text: &self.sql, verb: self.verb };
+        let statements = Statements::One { sql, params: &self.params, surplus: self.surplus };
+        let query = Invocation { statements, request: None };
+        if_within_budget(connection.execute(query, Budget::Short, &self.cancel, &mut self.sink))
     }
 
     /// Converts the work to a query after [`Work::try_short_read`] returned `None`.
@@ -203,12 +208,13 @@ impl<S: RowSink> Work<S> {
     }
 
     fn execute(&mut self, connection: &Connection, budget: Budget) -> Result<Ran, SqlError> {
+        let sql = SqlText { text: &self.sql, verb: self.verb };
         let statements = if !self.batch.is_empty() {
             Statements::Batch(&self.batch)
         } else if budget == Budget::Unlimited && self.needs_undo(connection) {
-            Statements::Whole { sql: &self.sql, params: &self.params }
+            Statements::Whole { sql, params: &self.params }
         } else {
-            Statements::One { sql: &self.sql, params: &self.params, surplus: self.surplus }
+            Statements::One { sql, params: &self.params, surplus: self.surplus }
         };
         let invocation = Invocation { statements, request: self.request.as_ref() };
         connection.execute(invocation, budget, &self.cancel, &mut self.sink)

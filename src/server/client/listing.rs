@@ -7,6 +7,7 @@
 
 use std::borrow::Cow;
 
+use crate::sqlite::SqlText;
 use crate::sqlite::connection::ID_TABLES;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Verb};
@@ -27,8 +28,9 @@ const TOKENS_MAX: usize = 10_000;
 
 /// Returns `sql`, with a filter before each list of tables that it reads.
 pub(super) fn without_request_ids(sql: &str) -> Cow<'_, str> {
-    match Verb::of(sql) {
-        Verb::Select | Verb::With if may_name_list(sql) && sql::is_read_only(sql) => {
+    let statement = SqlText::new(sql);
+    match statement.verb {
+        Verb::Select | Verb::With if may_name_list(sql) && statement.is_read_only() => {
             filtered(without_schema(sql).as_deref().unwrap_or(sql)).map_or(sql.into(), Cow::Owned)
         }
         Verb::Pragma => table_list(sql).map_or(sql.into(), Cow::Owned),

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::access::{Denied, Need};
 use crate::member::database::Database;
-use crate::member::session::{Answer, Outlook};
+use crate::member::session::{Answer, Outlook, only_statement};
 use crate::member::{Failure, Session, lease_reads};
 use crate::server::admin::Operation;
 use crate::sqlite::Retention;
@@ -234,13 +234,16 @@ impl ClientSession {
         let values = params()?;
         let began = self.before_statement(sql, once)?;
         let member = self.client.member().clone();
-        let term = member.leading_term().ok().filter(|_| self.may_repeat(sql));
+        let term = member.leading_term().ok().filter(|_| self.is_plain());
         let mut ran = self.session.exec(sql, values, cancel).await;
-        // `NotLeader` means that the statement was not executed, so a retry is safe. If this node
-        // soon leads again in the same term, the client sees only a delay. After `commit_timeout`,
-        // the client would not wait for the retry.
+
+        // `NotLeader` means that the statement was not executed. So a retry is safe, for a single
+        // statement of a session without a transaction or own connection. If this node soon leads
+        // again in the same term, the client sees only a delay. After `commit_timeout`, the client
+        // would not wait for the retry.
         if term.is_some()
             && matches!(ran, Err(Failure::NotLeader))
+            && only_statement(sql).is_ok()
             && self.now().saturating_sub(began) < limits::COMMIT_TIMEOUT
         {
             member.wait_for_leader(limits::LEASE_GAP_WAIT_MAX).await;

@@ -10,9 +10,10 @@ use parking_lot::Mutex;
 
 use crate::member::Member;
 use crate::metrics::{Counter, Histogram, series};
+use crate::sqlite::SqlText;
 use quire_base::Clock;
+use quire_base::sql::Verb;
 use quire_base::sql::redact::redact;
-use quire_base::sql::{self, Verb};
 use quire_cli::api::answers::SlowStatement;
 
 /// Number of slow statements that are kept.
@@ -57,12 +58,13 @@ impl Timing {
     }
 
     pub(crate) fn note_statement(&self, is_http: bool, database: &str, text: &str, took: Duration) {
-        let kind = match Verb::of(text) {
+        let sql = SqlText::new(text);
+        let kind = match sql.verb {
             // The node describes its own long requests in brackets, as in "(an import)".
             Verb::Other if text.starts_with('(') => return,
             Verb::Create | Verb::Alter | Verb::Vacuum | Verb::Analyze | Verb::Other => 2,
             Verb::Select | Verb::Explain | Verb::Pragma => 0,
-            Verb::With if sql::is_read_only(text) => 0,
+            Verb::With if sql.is_read_only() => 0,
             _ => 1,
         };
         self.statements[usize::from(is_http)][kind].observe(took.as_secs_f64());

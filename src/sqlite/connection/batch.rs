@@ -7,8 +7,8 @@ use quire_client::wire::code;
 use rusqlite::ffi;
 
 use super::{
-    Column, Columns, Connection, Ran, Request, RowSink, SqlError, Statement, Surplus, Value,
-    ValueRef, Verb, note_blocking,
+    Column, Columns, Connection, Ran, Request, RowSink, SqlError, SqlText, Statement, Surplus,
+    Value, ValueRef, note_blocking,
 };
 
 /// Columns of the answer, which has a row for each statement. The last one exists only in a batch
@@ -86,9 +86,10 @@ impl Connection {
         // Consecutive statements with the same SQL text are prepared only once.
         for same in batch.chunk_by(|one, next| one.sql == next.sql) {
             let Some(BatchStatement { sql, .. }) = same.first() else { continue };
+            let sql = SqlText::new(sql);
             *running = Some(number + 1);
             let step_all = |prepared: &mut Statement| {
-                let counts = Verb::of(sql).counts_changes() && !prepared.is_readonly();
+                let counts = sql.verb.counts_changes() && !prepared.is_readonly();
                 for BatchStatement { params, changes, may_return, .. } in same {
                     number += 1;
                     *running = Some(number);

@@ -18,9 +18,10 @@ use rusqlite::{OptionalExtension as _, ffi, params};
 
 use super::super::guard::{is_key_table, is_reserved};
 use super::super::preupdate::{self, Collector, Record, Records};
-use super::super::{json, tokens};
+use super::super::tokens::is_any;
+use super::super::{SqlText, json};
 use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
-use quire_base::Permission;
+use quire_base::{Permission, sql};
 
 /// Names and columns of the two tables. A change is JSON in a blob, so that its length is the same
 /// in a database in UTF-16. The second table has one row: a random number that tells this recording
@@ -108,44 +109,32 @@ impl Recorder {
 }
 
 /// True if a statement that writes may need a change.
-fn may_need_change(verb: Verb, sql: &str) -> bool {
-    match verb {
-        Verb::Pragma => sets_schema_number(sql),
-        _ => verb.counts_changes() || matches!(verb, Verb::Create | Verb::Alter | Verb::Other),
+fn may_need_change(sql: SqlText<'_>) -> bool {
+    match sql.verb {
+        Verb::Pragma => sql::pragma_argument(sql.text)
+            .is_some_and(|(name, _)| is_any(name, &["user_version", "application_id"])),
+        verb => verb.counts_changes() || matches!(verb, Verb::Create | Verb::Alter | Verb::Other),
     }
-}
-
-fn sets_schema_number(pragma: &str) -> bool {
-    let mut name = "";
-    for token in tokens::tokens(pragma) {
-        if ["=", "("].contains(&token) {
-            let name = tokens::unquote(name).to_ascii_lowercase();
-            return name == "user_version" || name == "application_id";
-        }
-        name = token;
-    }
-    false
 }
 
 impl Connection {
     /// Sets or removes the hook, before `sql` is prepared.
     #[inline]
-    pub(super) fn follow_recording(&self, sql: &str) -> Result<(), SqlError> {
+    pub(super) fn follow_recording(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         let recorder = &self.recorder;
         if self.guard.permission() == Permission::Node {
             // This statement may turn the recording on or off.
             recorder.is_checked.set(false);
             return Ok(());
         }
-        let verb = Verb::of(sql);
-        if self.link.view() == View::Applied || !may_need_change(verb, sql) && verb != Verb::Vacuum
-        {
+        let is_vacuum = sql.verb == Verb::Vacuum;
+        if self.link.view() == View::Applied || !may_need_change(sql) && !is_vacuum {
             return Ok(());
         }
         if !recorder.is_checked.get() {
             self.set_hook()?;
         }
-        if verb == Verb::Vacuum && recorder.is_on.get() {
+        if is_vacuum && recorder.is_on.get() {
             self.stop.uncounted(|| self.check_keys_survive_vacuum())?;
         }
         Ok(())
@@ -188,16 +177,16 @@ impl Connection {
     }
 
     #[inline]
-    pub(super) fn records(&self, sql: &str) -> bool {
+    pub(super) fn records(&self, sql: SqlText<'_>) -> bool {
         self.recorder.is_on.get()
             && self.guard.permission() != Permission::Node
-            && may_need_change(Verb::of(sql), sql)
+            && may_need_change(sql)
     }
 
     /// Runs a statement that writes, and records its changes, in one savepoint.
     pub(super) fn step_recorded(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
@@ -205,7 +194,7 @@ impl Connection {
         if self.is_autocommit() && recorder.may_undo_schema.replace(false) {
             recorder.forget_tables();
         }
-        let changes_schema = !Verb::of(sql).counts_changes();
+        let changes_schema = !sql.verb.counts_changes();
         let mut sink = RefusalNotingSink { sink, refused: false };
         let mut counters = None;
         let ran = self.in_savepoint(|| {
@@ -236,7 +225,7 @@ impl Connection {
     /// result is an error if the statement keeps its earlier rows, by the conflict rule FAIL.
     fn step_collecting(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut RefusalNotingSink<'_>,
     ) -> Result<Result<Ran, SqlError>, SqlError> {
@@ -246,7 +235,7 @@ impl Connection {
             error.primary() == ffi::SQLITE_CONSTRAINT
                 && error.code != ffi::SQLITE_CONSTRAINT_DATATYPE
                 && !self.is_autocommit()
-                && Verb::of(sql).counts_changes()
+                && sql.verb.counts_changes()
         };
         collector.begin();
         let error = match self.step_writing(sql, statement, sink) {
@@ -258,7 +247,7 @@ impl Connection {
         };
         // FAIL at the first row keeps the rows of triggers, and looks the same as ABORT. A second
         // run tells them apart. Watching the first run would slow every statement down.
-        let may_fail = sql.to_ascii_lowercase().contains("fail")
+        let may_fail = sql.text.to_ascii_lowercase().contains("fail")
             || self.run_own_statement(MENTIONS_FAIL, |it| it.exists([]))?;
         if !may_fail {
             return Err(error);

@@ -9,12 +9,12 @@
 
 use rusqlite::ffi;
 
+use quire_base::sql::Verb;
 use quire_base::sql::pragma::Pragma;
-use quire_base::sql::{self, Verb};
 
 use super::super::program::any_instruction;
 use super::migration::NOTHING;
-use super::{Connection, SqlError};
+use super::{Connection, SqlError, SqlText};
 
 const FUNCTIONS_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 255;
@@ -65,22 +65,21 @@ impl Connection {
     }
 
     /// Refuses `sql`, which SQLite has just prepared, if it calls a function of the client.
-    pub(super) fn refuse_client_functions(&self, sql: &str) -> Result<(), SqlError> {
+    pub(super) fn refuse_client_functions(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         let functions = self.client_functions.borrow();
-        let verb = Verb::of(sql);
         // EXPLAIN would apply a PRAGMA again.
-        let calls_nothing = matches!(verb, Verb::Pragma | Verb::Explain);
-        if functions.is_empty() || calls_nothing || sql::control(sql).is_some() {
+        let calls_nothing = matches!(sql.verb, Verb::Pragma | Verb::Explain);
+        if functions.is_empty() || calls_nothing || sql.control().is_some() {
             return Ok(());
         }
-        if matches!(verb, Verb::Create | Verb::Alter | Verb::Other) {
+        if matches!(sql.verb, Verb::Create | Verb::Alter | Verb::Other) {
             // SQLite would prepare the cached statements again by itself, perhaps with new calls.
             self.statements.borrow_mut().clear();
         }
 
         let mut called = None;
         let search = || {
-            any_instruction(&self.raw, sql, |instruction| {
+            any_instruction(&self.raw, sql.text, |instruction| {
                 let calls = matches!(&*instruction.opcode, "Function" | "PureFunc" | "AggStep");
                 let signature = calls.then(|| Signature::parse(&instruction.p4)).flatten();
                 called = signature.filter(|it| functions.iter().any(|own| own.hides(it)));

@@ -6,7 +6,7 @@ use rusqlite::ffi;
 
 use super::super::query::{OpenQuery, Prepared, Row};
 use super::rows::tell_columns;
-use super::{Cancel, Connection, Ran, RowSink, SqlError, Surplus, Value, note_blocking};
+use super::{Cancel, Connection, Ran, RowSink, SqlError, SqlText, Surplus, Value, note_blocking};
 
 /// A query that has begun, and how far it has come.
 pub(super) struct Cursor {
@@ -53,6 +53,7 @@ impl Connection {
         params: Vec<Value>,
         surplus: Surplus,
     ) -> Result<(), SqlError> {
+        let sql = SqlText::new(sql);
         let given = params.len();
         self.transcriber.add_step(sql, &params, surplus, None);
 

@@ -10,7 +10,7 @@
 use quire_base::sql::pragma::Pragma;
 
 use super::super::pragma;
-use super::{Connection, SqlError, Verb};
+use super::{Connection, SqlError, SqlText, Verb};
 
 const ANY_KEY: &str = "/* quire */ SELECT 1 FROM main.ev_key LIMIT 1";
 
@@ -29,20 +29,20 @@ impl Connection {
 
     /// Makes SQLite zero the bytes that it frees, if the prepared statement may move keys.
     #[inline]
-    pub(super) fn protect_keys(&self, sql: &str) -> Result<(), SqlError> {
+    pub(super) fn protect_keys(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         if self.zeroes_freed.get() {
             return Ok(());
         }
         // The authorizer sees no write of keys in VACUUM, REINDEX or ALTER. With `auto_vacuum`,
         // even a new table moves a page of another table.
-        let verb = Verb::of(sql);
+        let verb = sql.verb;
         let may_move_rows =
             matches!(verb, Verb::Create | Verb::Alter | Verb::Analyze | Verb::Vacuum | Verb::Other);
         if self.guard.writes_keys()
             || may_move_rows
                 && self.link.may_write()
                 && self.has_keys()?
-                && !self.only_frees(sql)?
+                && !self.only_frees(sql.text)?
         {
             self.stop.uncounted(|| self.internally("PRAGMA main.secure_delete = ON"))?;
             self.zeroes_freed.set(true);

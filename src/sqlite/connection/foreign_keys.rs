@@ -12,7 +12,7 @@ use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::super::tokens::{quoted, tokens, unquote};
-use super::{Connection, Ran, SqlError, with_cause};
+use super::{Connection, Ran, SqlError, SqlText, with_cause};
 use crate::sqlite::program::any_instruction;
 
 /// Finds the copy of the table `?1` that drizzle-kit, Alembic, GORM or knex makes in a rebuild.
@@ -144,11 +144,11 @@ impl Connection {
     #[inline]
     pub(super) fn keeping_children<T>(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         run: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         let rules = self.key_rules.borrow().clone();
-        let Some((rules, table)) = rules.and_then(|it| Some((it, dropped_table(sql)?))) else {
+        let Some((rules, table)) = rules.and_then(|it| Some((it, dropped_table(sql.text)?))) else {
             return run();
         };
         // The searches below need the present schema.

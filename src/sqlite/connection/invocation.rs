@@ -6,7 +6,7 @@ use rusqlite::limits::Limit;
 
 use super::error::timed_out;
 use super::{BatchStatement, Cancel, Connection, Delivery, Ran, Request, RowSink, SqlError};
-use super::{Surplus, Value, limits};
+use super::{SqlText, Surplus, Value, limits};
 
 #[derive(Clone, Copy)]
 pub struct Invocation<'a> {
@@ -18,9 +18,9 @@ pub struct Invocation<'a> {
 #[derive(Clone, Copy)]
 pub enum Statements<'a> {
     /// One statement. Missing parameters are NULL.
-    One { sql: &'a str, params: &'a [Value], surplus: Surplus },
+    One { sql: SqlText<'a>, params: &'a [Value], surplus: Surplus },
     /// One statement that any error undoes, also under the conflict rule FAIL.
-    Whole { sql: &'a str, params: &'a [Value] },
+    Whole { sql: SqlText<'a>, params: &'a [Value] },
     /// For each statement, the sink gets a row with `last_insert_rowid()` and `changes()`.
     Batch(&'a [BatchStatement]),
 }
@@ -28,6 +28,7 @@ pub enum Statements<'a> {
 impl<'a> Invocation<'a> {
     /// One statement without a request id.
     pub fn new(sql: &'a str, params: &'a [Value], surplus: Surplus) -> Invocation<'a> {
+        let sql = SqlText::new(sql);
         Invocation { statements: Statements::One { sql, params, surplus }, request: None }
     }
 }

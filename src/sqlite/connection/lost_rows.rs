@@ -19,7 +19,7 @@ use quire_base::sql::Verb;
 use super::super::program::any_instruction;
 use super::super::tokens::quoted;
 use super::foreign_keys::{column_names, dropped_table};
-use super::{Connection, SqlError};
+use super::{Connection, SqlError, SqlText};
 
 const LIST: &str = "_quire_lost";
 
@@ -215,7 +215,7 @@ impl Connection {
     #[inline]
     pub(super) fn following_lost_rows<T>(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         step: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         if !self.lost_rows.is_watching.get() {
@@ -238,9 +238,14 @@ impl Connection {
     }
 
     /// `root` is the root page that the table had before `sql`, if the table was there.
-    fn follow_loss(&self, sql: &str, root: Option<i64>, mut loss: Loss) -> Result<(), SqlError> {
+    fn follow_loss(
+        &self,
+        sql: SqlText<'_>,
+        root: Option<i64>,
+        mut loss: Loss,
+    ) -> Result<(), SqlError> {
         let Progress { is_read, due } = self.progress_of(&loss, |_| {});
-        let verb = Verb::of(sql);
+        let verb = sql.verb;
         if verb.counts_changes() && self.raw.total_changes() < due {
             return Ok(());
         }
@@ -252,7 +257,7 @@ impl Connection {
             loss.follow_columns(column_names(&self.raw, &loss.child)?);
             let missing = loss.missing(&loss.rows(), "true");
             self.compare(&loss, &format!("({missing})"))
-        } else if !is_read && dropped_table(sql).is_some() {
+        } else if !is_read && dropped_table(sql.text).is_some() {
             self.forget_loss(&loss)
         } else {
             Ok(())
@@ -285,7 +290,7 @@ impl Connection {
     /// Looks at a statement before it is prepared. It may read a table that has lost rows, or it
     /// may commit after a ROLLBACK TO.
     #[inline]
-    pub(super) fn watch_lost_rows(&self, sql: &str) -> Result<(), SqlError> {
+    pub(super) fn watch_lost_rows(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         if !self.lost_rows.is_watching.get() {
             return Ok(());
         }
@@ -309,8 +314,8 @@ impl Connection {
     }
 
     /// Returns the tables that `sql` reads, also through views and triggers.
-    fn tables_read_by(&self, sql: &str) -> Result<Vec<String>, SqlError> {
-        let verb = Verb::of(sql);
+    fn tables_read_by(&self, sql: SqlText<'_>) -> Result<Vec<String>, SqlError> {
+        let verb = sql.verb;
         if !verb.counts_changes() && !matches!(verb, Verb::Select | Verb::With | Verb::Create) {
             return Ok(Vec::new());
         }
@@ -318,7 +323,7 @@ impl Connection {
         let were_on = self.set_foreign_keys(false)?;
         let mut roots = Vec::new();
         // A statement that cannot be prepared reads nothing.
-        let _ = any_instruction(&self.raw, sql, |instruction| {
+        let _ = any_instruction(&self.raw, sql.text, |instruction| {
             if matches!(&*instruction.opcode, "OpenRead" | "ReopenIdx") && instruction.p3 == 0 {
                 roots.push(instruction.p2);
             }

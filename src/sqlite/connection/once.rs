@@ -37,7 +37,7 @@ use super::super::stored::{Recorder, Stored, from_malformed, replay};
 use super::super::{MARK, ValueRef, heap};
 use super::error::Detail;
 use super::rows::hash_value;
-use super::{Columns, Connection, Ran, RowSink, SqlError, Surplus, Value};
+use super::{Columns, Connection, Ran, RowSink, SqlError, SqlText, Surplus, Value};
 pub use retention::Retention;
 
 const BEGIN: &str = "/* quire */ BEGIN IMMEDIATE";
@@ -256,12 +256,12 @@ impl Connection {
     pub(super) fn once(
         &self,
         request: &Request,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         surplus: Surplus,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
-        let fingerprint = fingerprint([(sql, params)]);
+        let fingerprint = fingerprint([(sql.text, params)]);
         let ran = self.find_or_run(request, fingerprint, sink, |sink| {
             self.step_numbered(sql, params, surplus, sink)
         });
@@ -396,7 +396,7 @@ impl Connection {
         let result = stored.encode()?;
         let before = match self.run_own_statement(table.last, last) {
             Err(error) if error.is_no_table() => {
-                self.protect_keys("CREATE TABLE")?;
+                self.protect_keys(SqlText::new("CREATE TABLE"))?;
                 let create = format!("{MARK} CREATE TABLE main.{}{COLUMNS}", table.name);
                 self.run_own_statement(&create, execute)?;
                 None

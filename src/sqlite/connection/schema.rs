@@ -2,11 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use quire_base::sql;
 use rusqlite::TransactionState;
 
 use super::super::tokens::quoted;
-use super::{Connection, SqlError, with_cause};
+use super::{Connection, SqlError, SqlText, with_cause};
 
 const FULL_TEXT_TABLES: &str = "SELECT name FROM main.sqlite_schema \
     WHERE type = 'table' AND rootpage = 0 AND sql LIKE '%fts5%'";
@@ -18,8 +17,8 @@ impl Connection {
     /// Loads the schema again if another connection has changed it. SQLite itself notices a change
     /// only when a statement reads a table. Without this function, PRAGMAs about the schema,
     /// EXPLAIN, REINDEX and `SELECT *` in a union would use the old schema.
-    pub(super) fn follow_schema(&self, sql: &str) -> Result<(), SqlError> {
-        if self.link.knows_schema() || sql::control(sql).is_some() {
+    pub(super) fn follow_schema(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
+        if self.link.knows_schema() || sql.control().is_some() {
             return Ok(());
         }
         self.recorder.note_other_writer();

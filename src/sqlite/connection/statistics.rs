@@ -8,13 +8,13 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use quire_base::sql;
+use quire_base::sql::Verb;
 use rusqlite::TransactionState;
 
 use super::super::link::Published;
 use super::super::pragma::{self, Optimize};
 use super::super::tokens::{tokens, unquote};
-use super::{Connection, SqlError};
+use super::{Connection, SqlError, SqlText};
 
 const IS_SHADOW: &str = "SELECT 1 FROM pragma_table_list(?1) WHERE type = 'shadow'";
 const HAS_STATISTICS: &str = "SELECT 1 FROM main.sqlite_stat1 WHERE tbl = ?1";
@@ -35,10 +35,9 @@ pub(super) struct Statistics {
 }
 
 impl Statistics {
-    pub(super) fn note_statement(&self, sql: &str) {
-        let is_analyze =
-            sql::words(sql).next().is_some_and(|it| it.eq_ignore_ascii_case("ANALYZE"));
-        if is_analyze || pragma::writes(sql) {
+    pub(super) fn note_statement(&self, sql: SqlText<'_>) {
+        let is_analyze = sql.verb == Verb::Analyze;
+        if is_analyze || pragma::writes(sql.text) {
             self.may_change.set(true);
             self.is_explicit.update(|was| was || is_analyze);
         }

@@ -6,7 +6,7 @@
 use quire_base::sql;
 
 use super::once::fingerprint;
-use super::{Connection, Ran, Request, RowSink, SqlError, Surplus, Value, note_blocking};
+use super::{Connection, Ran, Request, RowSink, SqlError, SqlText, Surplus, Value, note_blocking};
 
 fn has_fail(sql: &str) -> bool {
     sql::words(sql).any(|word| word.eq_ignore_ascii_case("FAIL"))
@@ -38,12 +38,12 @@ impl Connection {
     pub(super) fn whole(
         &self,
         request: Option<&Request>,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
         note_blocking();
-        self.atomically(request, [(sql, params)], sink, |sink| {
+        self.atomically(request, [(sql.text, params)], sink, |sink| {
             self.with_prepared(sql, |it| self.step(sql, it, params, Surplus::Refused, sink))
         })
     }

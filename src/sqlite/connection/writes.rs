@@ -6,13 +6,13 @@ use rusqlite::ffi;
 
 use super::rows::{RefusalNotingSink, step_all, step_rows};
 use super::schema::FORGET_SCHEMA;
-use super::{Connection, Counters, Ran, RowSink, SqlError, Statement, Verb};
+use super::{Connection, Counters, Ran, RowSink, SqlError, SqlText, Statement, Verb};
 
 impl Connection {
     /// Steps a statement that writes to its end, and notes the counters, also if it fails.
     pub(super) fn step_writing(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         statement: &mut Statement,
         sink: &mut dyn RowSink,
     ) -> Result<Ran, SqlError> {
@@ -32,12 +32,12 @@ impl Connection {
             // the interrupt comes after the statement's last step, so the rollback is done here.
             self.roll_back();
         }
-        if stepped.is_err() && Verb::of(sql) == Verb::Alter {
+        if stepped.is_err() && sql.verb == Verb::Alter {
             // SQLite has undone the failed ALTER in the database, but not in its cached schema.
             self.internally(FORGET_SCHEMA)?;
         }
 
-        if Verb::of(sql).counts_changes() {
+        if sql.verb.counts_changes() {
             self.counters.counted.store(true, Ordering::Relaxed);
         }
         if let Some(changes) = changes

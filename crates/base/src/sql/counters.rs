@@ -4,8 +4,7 @@
 //! Only the text is read. So a call in a view or a trigger is not found, and each INSERT counts as
 //! a new rowid, even if it fails or inserts nothing.
 
-use super::lexer::is_any;
-use super::{Verb, calls, is_read_only, words};
+use super::{SqlText, Verb, calls};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counter {
@@ -29,12 +28,10 @@ impl Counter {
     }
 
     pub fn is_set_by(self, statement: &str) -> bool {
-        let verb = Verb::of(statement);
-        let inserts = || {
-            verb == Verb::Insert
-                || verb == Verb::With && words(statement).any(|word| is_any(word, &["INTO"]))
-        };
-        verb.counts_changes() && !is_read_only(statement) && (self == Counter::Changes || inserts())
+        let sql = SqlText::new(statement);
+        let inserts =
+            || sql.verb == Verb::Insert || sql.verb == Verb::With && sql.has_any_word(&["INTO"]);
+        sql.verb.counts_changes() && !sql.is_read_only() && (self == Counter::Changes || inserts())
     }
 }
 

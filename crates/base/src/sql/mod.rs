@@ -7,12 +7,14 @@
 //! extra semicolons.
 
 // Public only for the other crates of Quire.
+pub mod classified;
 pub mod counters;
 pub mod lexer;
 pub mod pragma;
 pub mod redact;
 pub mod references;
 
+use classified::SqlText;
 use lexer::{Token, is_any, offset, scan, token, unquote};
 use pragma::Pragma;
 
@@ -69,7 +71,7 @@ impl State {
 /// Skips blanks, comments and semicolons before the first statement.
 pub fn skip_blank(text: &str) -> &str {
     let mut rest = text;
-    // Each statement comes here several times, so its first word is not read to its end.
+    // This runs for each statement, so its first word is not read to its end.
     while !rest.as_bytes().first().is_some_and(u8::is_ascii_alphabetic)
         && let Some((Token::Blank { .. } | Token::Semicolon, len)) = token(rest)
     {
@@ -154,7 +156,7 @@ const VERBS: &[(&str, Verb)] = &[
 impl Verb {
     #[inline]
     pub fn of(statement: &str) -> Verb {
-        // Fast path for the most common beginnings: several layers call this for each statement.
+        // Fast path for the most common beginnings.
         match statement.as_bytes().first_chunk() {
             Some(b"SELECT " | b"select ") => Verb::Select,
             Some(b"INSERT " | b"insert ") => Verb::Insert,
@@ -294,13 +296,7 @@ pub fn calls(statement: &str, function: &str) -> bool {
 
 /// True when the words of a statement prove that it only reads.
 pub fn is_read_only(statement: &str) -> bool {
-    match Verb::of(statement) {
-        Verb::Select | Verb::Explain => true,
-        // These three words are reserved: no function and no unquoted name can be one of them.
-        // REPLACE is not reserved, but a statement has INTO after it.
-        Verb::With => !words(statement).any(|word| is_any(word, &["INTO", "UPDATE", "DELETE"])),
-        _ => false,
-    }
+    SqlText::new(statement).is_read_only()
 }
 
 /// PRAGMAs that change what later statements of the connection do.
@@ -351,9 +347,10 @@ pub fn leaves_state(statement: &str) -> bool {
 }
 
 pub fn may_yield_rows(statement: &str) -> bool {
-    match Verb::of(statement) {
+    let sql = SqlText::new(statement);
+    match sql.verb {
         Verb::Insert | Verb::Update | Verb::Delete | Verb::With => {
-            is_read_only(statement) || words(statement).any(|word| is_any(word, &["RETURNING"]))
+            sql.is_read_only() || sql.has_any_word(&["RETURNING"])
         }
         Verb::Select | Verb::Explain | Verb::Pragma | Verb::Analyze => true,
         _ => false,
@@ -377,15 +374,7 @@ pub enum Control {
 /// Effect of a statement on the transaction. `None` if it is not a transaction control statement.
 #[inline]
 pub fn control(statement: &str) -> Option<Control> {
-    Some(match Verb::of(statement) {
-        Verb::Begin => Control::Begin,
-        Verb::Savepoint => Control::Savepoint,
-        Verb::Commit => Control::Commit,
-        Verb::Release => Control::Release,
-        Verb::Rollback if words(statement).any(|word| is_any(word, &["TO"])) => Control::Release,
-        Verb::Rollback => Control::Rollback,
-        _ => return None,
-    })
+    SqlText::new(statement).control()
 }
 
 /// True when nothing but `TRANSACTION` and its name follows the verb of a COMMIT or a ROLLBACK.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::unused::{Leftover, Missed};
+use crate::sqlite::SqlText;
 use quire_base::sql::{self, Verb};
 
 /// Longest wait for a `close_stream` that the client has sent together with its request.
@@ -79,11 +80,11 @@ impl Lost {
 }
 
 /// True when one of the statements may change the database.
-pub(super) fn may_write<'a>(mut statements: impl Iterator<Item = &'a str>) -> bool {
-    statements.any(|sql| {
-        Verb::of(sql) != Verb::Pragma
-            && sql::control(sql).is_none()
-            && !sql::is_read_only(sql)
-            && !sql::leaves_state(sql)
+pub(super) fn may_write<'a>(statements: impl Iterator<Item = &'a str>) -> bool {
+    statements.map(SqlText::new).any(|sql| {
+        sql.verb != Verb::Pragma
+            && sql.control().is_none()
+            && !sql.is_read_only()
+            && !sql::leaves_state(sql.text)
     })
 }

@@ -20,7 +20,7 @@ use super::targets::{Claim, Numbered, Plan, Standing, Target, read_target};
 use crate::sqlite::concurrent::insert::{Insert, Rewrite};
 use crate::sqlite::concurrent::reporter::Reporter;
 use crate::sqlite::concurrent::rowids::{Largest, Rowids};
-use crate::sqlite::connection::{Connection, SqlError, Value, with_cause};
+use crate::sqlite::connection::{Connection, SqlError, SqlText, Value, with_cause};
 use crate::sqlite::tokens::is_any;
 
 impl Connection {
@@ -48,12 +48,16 @@ impl Connection {
 
     /// True when SQLite would choose the statement's rowids, so that a replay would get others.
     pub(crate) fn chooses_rowids(&self, sql: &str, params: &[Value]) -> bool {
-        matches!(self.plan(sql, params), Ok(Plan::NeedsSlot))
+        matches!(self.plan(SqlText::new(sql), params), Ok(Plan::NeedsSlot))
     }
 
     /// Returns the statement with rowids from the counters. `None` if it should run as written.
     #[inline]
-    pub(crate) fn number(&self, sql: &str, params: &[Value]) -> Result<Option<Numbered>, SqlError> {
+    pub(crate) fn number(
+        &self,
+        sql: SqlText<'_>,
+        params: &[Value],
+    ) -> Result<Option<Numbered>, SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(None) };
 
         // The holder of the slot uses the counters only to keep out of the way of concurrent
@@ -71,7 +75,7 @@ impl Connection {
     fn number_from(
         &self,
         reporter: &Reporter,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
     ) -> Result<Option<Numbered>, SqlError> {
         let rowids = &reporter.rowids;
@@ -106,7 +110,7 @@ impl Connection {
     /// keeps that version for the replay's later claims.
     pub(super) fn check_claim(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         claim: &mut Claim,
         schema_version: &mut Option<i64>,
     ) -> Result<Standing, SqlError> {
@@ -144,12 +148,12 @@ impl Connection {
     }
 
     /// Returns how the statement gets its rowids. The plan is cached until the schema changes.
-    fn plan(&self, sql: &str, params: &[Value]) -> Result<Plan, SqlError> {
-        if !matches!(Verb::of(sql), Verb::Insert | Verb::With) {
+    fn plan(&self, sql: SqlText<'_>, params: &[Value]) -> Result<Plan, SqlError> {
+        if !matches!(sql.verb, Verb::Insert | Verb::With) {
             return Ok(Plan::AsWritten);
         }
         self.before_statement(sql)?;
-        self.numbering.plan(sql, params, || self.make_plan(sql, params))
+        self.numbering.plan(sql.text, params, || self.make_plan(sql.text, params))
     }
 
     /// Rewrites an INSERT so that it names its rowids, if that can change nothing else.
@@ -184,7 +188,7 @@ impl Connection {
         // The new text is longer, deeper and wider, so it can exceed a limit of SQLite that the
         // client's text keeps. Then the client's text runs, and reports its own error if it has
         // one.
-        match self.with_prepared(&sql, |_| Ok(())) {
+        match self.with_prepared(SqlText::new(&sql), |_| Ok(())) {
             Err(error) if matches!(error.code, ffi::SQLITE_ERROR | ffi::SQLITE_TOOBIG) => {
                 return Ok(Plan::AsWritten);
             }

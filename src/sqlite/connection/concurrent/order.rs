@@ -23,7 +23,7 @@ use quire_base::sql::Verb;
 use super::transcript::Transcript;
 use crate::sqlite::concurrent::footprint::{Footprint, Roots};
 use crate::sqlite::concurrent::recent::Search;
-use crate::sqlite::connection::{Connection, SqlError, Value};
+use crate::sqlite::connection::{Connection, SqlError, SqlText, Value};
 
 /// Limit of [`Footprints::known`].
 const FOOTPRINTS_MAX: usize = 128;
@@ -64,9 +64,8 @@ impl Footprints {
 }
 
 /// True for the statements that read or change rows.
-fn uses_rows(sql: &str) -> bool {
-    let verb = Verb::of(sql);
-    verb == Verb::Select || verb.counts_changes()
+fn uses_rows(sql: SqlText<'_>) -> bool {
+    sql.verb == Verb::Select || sql.verb.counts_changes()
 }
 
 /// True if one of the rowids has the key of its search.
@@ -86,7 +85,11 @@ fn finds_any(raw: &rusqlite::Connection, pairs: &[(Arc<Search>, i64)]) -> rusqli
 impl Connection {
     /// Reports a client's statement before it runs, if its transaction may overtake another.
     #[inline]
-    pub(crate) fn report_statement(&self, sql: &str, params: &[Value]) -> Result<(), SqlError> {
+    pub(crate) fn report_statement(
+        &self,
+        sql: SqlText<'_>,
+        params: &[Value],
+    ) -> Result<(), SqlError> {
         let Some(reporter) = &self.numbering.reporter else { return Ok(()) };
 
         // A statement outside of a transaction and without the slot leads to no commit.
@@ -94,13 +97,13 @@ impl Connection {
             return Ok(());
         }
         // `CREATE TEMP TABLE .. AS SELECT` reads rows too, but has no footprint.
-        if !uses_rows(sql) && Verb::of(sql) != Verb::Create {
+        if !uses_rows(sql) && sql.verb != Verb::Create {
             return Ok(());
         }
 
         // A statement that is reported without a footprint counts as using every table.
         let is_known = reporter.is_reporting() && uses_rows(sql);
-        let footprint = if is_known { self.footprint(sql)? } else { None };
+        let footprint = if is_known { self.footprint(sql.text)? } else { None };
         reporter.note_statement(footprint.as_deref(), params);
         Ok(())
     }
@@ -120,7 +123,7 @@ impl Connection {
         let Some(snapshot) = transcript.snapshot else { return Ok(true) };
 
         let version = reporter.next_version();
-        for step in transcript.steps.iter().filter(|step| uses_rows(&step.sql)) {
+        for step in transcript.steps.iter().filter(|step| uses_rows(SqlText::new(&step.sql))) {
             let Some(footprint) = self.footprint(&step.sql)? else { return Ok(true) };
             if reporter.rowids.order_matters(&footprint, &step.params, snapshot, version) {
                 return Ok(true);

@@ -17,7 +17,7 @@ use quire_store::pages::Snapshot;
 use super::answer_hash::{AnswerHasher, Outcome, is_stop};
 use super::targets::Standing;
 use super::transcript::{Step, Transcript};
-use crate::sqlite::connection::{Budget, Cancel, Connection, SqlError, note_blocking};
+use crate::sqlite::connection::{Budget, Cancel, Connection, SqlError, SqlText, note_blocking};
 use crate::sqlite::inputs::ReplayTime;
 use crate::sqlite::link::schema_cookie;
 
@@ -257,20 +257,21 @@ impl Replay<'_> {
                 continue;
             }
 
-            if Verb::of(&step.sql) == Verb::Select {
+            let sql = SqlText::new(&step.sql);
+            if sql.verb == Verb::Select {
                 if let Some(count) = unchanged_pages
-                    && skip_query(connection, step, count)?
+                    && skip_query(connection, sql, step, count)?
                 {
                     continue;
                 }
-            } else if sql::control(&step.sql).is_none() {
+            } else if sql.control().is_none() {
                 // Later queries may see what this statement writes, and that can differ at head.
                 unchanged_pages = None;
             }
 
             // Equal answers do not prove that a rowid is free: REPLACE would overwrite its row.
             if let Some(claim) = &mut step.claim {
-                match connection.check_claim(&step.sql, claim, &mut schema_version)? {
+                match connection.check_claim(sql, claim, &mut schema_version)? {
                     Standing::Largest => {}
                     Standing::Overtaken => is_overtaken = true,
                     Standing::Lost => return Ok(Replayed::Conflict),
@@ -318,6 +319,7 @@ impl Replay<'_> {
 /// query then counts as made at head.
 fn skip_query(
     connection: &Connection,
+    sql: SqlText<'_>,
     step: &Step,
     unchanged_pages: usize,
 ) -> Result<bool, SqlError> {
@@ -326,7 +328,7 @@ fn skip_query(
         return Ok(false);
     }
 
-    connection.before_statement(&step.sql)?;
+    connection.before_statement(sql)?;
     if !connection.link.holds_version() {
         // The query would have taken the transaction's snapshot.
         connection.ask(|| connection.read_schema_version())?;
@@ -335,7 +337,7 @@ fn skip_query(
     if connection.footprint(&step.sql)?.is_none_or(|footprint| footprint.has_virtual_table) {
         return Ok(false);
     }
-    connection.report_statement(&step.sql, &step.params)?;
+    connection.report_statement(sql, &step.params)?;
     Ok(true)
 }
 
@@ -350,7 +352,8 @@ fn run_step(
     let mut hasher = AnswerHasher::default();
     let mut sink = hasher.repeating(original);
     inputs.rewind(time);
-    let ran = inputs.supply(|| connection.step_text(sql, params, *surplus, &mut sink));
+    let ran =
+        inputs.supply(|| connection.step_text(SqlText::new(sql), params, *surplus, &mut sink));
 
     let outcome = match &ran {
         Ok(_) => Outcome::Succeeded,

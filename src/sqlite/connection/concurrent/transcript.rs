@@ -12,12 +12,12 @@ use std::sync::Arc;
 
 use quire_base::limits;
 use quire_base::memory::Held;
-use quire_base::sql::{self, Control};
+use quire_base::sql::{self, Control, Verb};
 
 use super::answer_hash::{AnswerHash, AnswerHasher, Outcome};
 use super::targets::{Claim, Numbered};
 use crate::sqlite::connection::{
-    Connection, Counters, Ran, RowSink, SqlError, Surplus, Value, ValueRef,
+    Connection, Counters, Ran, RowSink, SqlError, SqlText, Surplus, Value, ValueRef,
 };
 use crate::sqlite::inputs::Inputs;
 use crate::sqlite::pragma;
@@ -135,7 +135,7 @@ impl Transcriber {
     /// [`Transcriber::run_step`].
     pub(crate) fn add_step(
         &self,
-        sql: &str,
+        sql: SqlText<'_>,
         params: &[Value],
         surplus: Surplus,
         numbered: Option<&mut Numbered>,
@@ -145,14 +145,14 @@ impl Transcriber {
 
         // A replay has its own BEGIN, and must leave the transaction open. Savepoints are recorded.
         let begins_or_ends =
-            matches!(sql::control(sql), Some(Control::Begin | Control::Commit | Control::Rollback));
+            matches!(sql.control(), Some(Control::Begin | Control::Commit | Control::Rollback));
         if transcript.is_closed || begins_or_ends || outlasts_rollback(sql) {
             transcript.hasher = None;
             return false;
         }
 
         let mut step = Step {
-            sql: numbered.as_ref().map_or_else(|| sql.into(), |numbered| numbered.sql.clone()),
+            sql: numbered.as_ref().map_or_else(|| sql.text.into(), |numbered| numbered.sql.clone()),
             // A copy, because a parameter may keep the buffer of its whole request alive.
             params: params.iter().map(|value| value.as_ref().stored().to_value()).collect(),
             surplus,
@@ -284,9 +284,9 @@ impl Connection {
 
     /// True if `sql` changes a setting, so that a replay would run the earlier statements
     /// differently.
-    pub(crate) fn would_change_replay(&self, sql: &str) -> bool {
+    pub(crate) fn would_change_replay(&self, sql: SqlText<'_>) -> bool {
         let has_steps = self.transcriber.has(|transcript| !transcript.steps.is_empty());
-        has_steps && outlasts_rollback(sql) && !pragma::is_harmless(sql)
+        has_steps && outlasts_rollback(sql) && !pragma::is_harmless(sql.text)
     }
 
     /// True when the transcript has room for this statement.
@@ -297,10 +297,11 @@ impl Connection {
 }
 
 /// True for a statement that a rollback does not undo, so that a replay must leave it out.
-fn outlasts_rollback(sql: &str) -> bool {
-    sql::leaves_state(sql)
-        || pragma::is_setting(sql)
-        || quire_schema::foreign_keys_switch(sql).is_some()
+fn outlasts_rollback(sql: SqlText<'_>) -> bool {
+    matches!(sql.verb, Verb::Pragma | Verb::Explain | Verb::Create | Verb::Attach)
+        && (sql::leaves_state(sql.text)
+            || pragma::is_setting(sql.text)
+            || quire_schema::foreign_keys_switch(sql.text).is_some())
 }
 
 /// Returns the memory that a statement takes in a transcript.
