@@ -124,6 +124,10 @@ struct MainFile {
 
 type CacheKey = (usize, u64, u64);
 
+fn cache_key(snapshot: &Snapshot) -> CacheKey {
+    (Arc::as_ptr(snapshot.store()).addr(), snapshot.point().version, snapshot.epoch())
+}
+
 enum File {
     Main(Box<MainFile>),
     Temp(TempFile),
@@ -174,8 +178,13 @@ impl MainFile {
         .map_err(|error| self.fail(error))
     }
 
+    fn page_size(&self) -> i64 {
+        // A page has at most 64 KiB.
+        self.link.page_size() as i64
+    }
+
     fn page_of(&self, offset: i64) -> Result<(u32, usize), c_int> {
-        let page_size = i64::try_from(self.link.page_size()).map_err(|_| ffi::SQLITE_IOERR)?;
+        let page_size = self.page_size();
         let page = u32::try_from(offset / page_size + 1).map_err(|_| ffi::SQLITE_IOERR)?;
         let within = usize::try_from(offset % page_size).map_err(|_| ffi::SQLITE_IOERR)?;
         Ok((page, within))
@@ -216,10 +225,7 @@ impl MainFile {
     /// version or epoch, this function returns the bytes inverted, once. This forces SQLite to
     /// clear the cache.
     fn probe(&mut self, out: &mut [u8]) -> Result<bool, c_int> {
-        let now = self.snapshot.as_ref().map(|snapshot| {
-            let store = Arc::as_ptr(snapshot.store()).addr();
-            (store, snapshot.point().version, snapshot.epoch())
-        });
+        let now = self.snapshot.as_ref().map(cache_key);
         let valid = now.is_some() && self.cached == now;
         if valid && let Some(probed) = &self.probed {
             self.with_snapshot(Snapshot::check)?;
@@ -369,9 +375,11 @@ impl MainFile {
         if self.link.is_ended() {
             return Err(self.fail(PagesError::NotLeader));
         }
+        // Written pages always have a snapshot. If not, `publish` ends the node.
         let (Some(written), Some(snapshot)) = (&mut self.written, &self.snapshot) else {
             return Ok(());
         };
+
         // VACUUM truncates the file only after FCNTL_SYNC, but the header in page 1 already has the
         // final page count. So the delta takes its page count from the header.
         let written_count = written.page_count();
@@ -392,19 +400,22 @@ impl MainFile {
 
     // ANCHOR: publish
     /// Handles FCNTL_COMMIT_PHASETWO: publishes the frozen delta, if there is one. Only a bug can
-    /// make this fail, such as written pages without FCNTL_SYNC. The node then ends.
+    /// make this fail or panic, such as written pages without FCNTL_SYNC. The node then ends.
     fn publish(&mut self) -> Code {
         if self.written.is_some() && !self.synced {
             self.link.stop_node("SQLite committed a transaction without FCNTL_SYNC");
             return Err(ffi::SQLITE_IOERR);
         }
-        (self.written, self.synced) = (None, false);
+        self.written = None;
+        self.synced = false;
+
         // There is no delta if the written pages equal the old ones.
         let Some(frozen) = self.frozen.take() else { return Ok(()) };
-        let Some(store) = self.snapshot.as_ref().map(|s| s.store().clone()) else { return Ok(()) };
-        let (snapshot, waiting) = store.publish(frozen);
-        let address = Arc::as_ptr(&store).addr();
-        self.cached = Some((address, snapshot.point().version, snapshot.epoch()));
+        let before = self.snapshot.as_ref().expect("a frozen delta keeps its snapshot");
+        let (snapshot, waiting) = before.store().publish(frozen);
+
+        // SQLite's page cache holds the new version already.
+        self.cached = Some(cache_key(&snapshot));
         self.probed = None;
         self.link.note_published(&snapshot, waiting);
         self.snapshot = Some(snapshot);
@@ -544,10 +555,7 @@ unsafe extern "C" fn x_file_size(raw: *mut ffi::sqlite3_file, out: *mut i64) -> 
     guard(|| {
         // SAFETY: the file is open.
         let size = match unsafe { file(raw) } {
-            File::Main(main) => {
-                let page_size = i64::try_from(main.link.page_size()).unwrap_or(0);
-                i64::from(main.page_count()?) * page_size
-            }
+            File::Main(main) => i64::from(main.page_count()?) * main.page_size(),
             File::Temp(temp) => temp.size(),
         };
         // SAFETY: SQLite's pointer is valid.
@@ -727,7 +735,7 @@ fn register() -> bool {
         let Ok(name) = CString::new(VFS_NAME) else { return false };
         let mut vfs: ffi::sqlite3_vfs = std::mem::zeroed();
         vfs.iVersion = 2;
-        vfs.szOsFile = c_int::try_from(size_of::<RawFile>()).unwrap_or(c_int::MAX);
+        vfs.szOsFile = size_of::<RawFile>() as c_int;
         // Long enough for a database name, `.db`, and the suffix of a journal.
         vfs.mxPathname = 256;
         vfs.zName = name.into_raw();
