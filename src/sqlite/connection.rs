@@ -14,6 +14,7 @@
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicI64;
 use std::time::Duration;
@@ -148,6 +149,15 @@ pub struct Connection {
     client_functions: RefCell<Vec<client_functions::Signature>>,
 }
 
+/// Adds an entry to one of a connection's caches. A full cache starts again from empty.
+fn insert_bounded<K: Ord, V>(cache: &RefCell<BTreeMap<K, V>>, max: usize, key: K, value: V) {
+    let mut cache = cache.borrow_mut();
+    if cache.len() == max {
+        cache.clear();
+    }
+    cache.insert(key, value);
+}
+
 impl Connection {
     /// From now on, charges this connection for the memory and temporary files that SQLite uses on
     /// the current thread.
@@ -155,6 +165,15 @@ impl Connection {
     fn enter(&self) {
         self.space.enter();
         self.heap.enter();
+    }
+
+    /// Like [`Connection::enter`], and clears what the VFS and the authorizer have recorded about
+    /// the previous statement.
+    #[inline]
+    fn begin_statement(&self) {
+        self.enter();
+        self.link.begin_statement();
+        self.guard.begin();
     }
 
     /// Sets the account that is charged for the connection's memory while no client uses it.
@@ -286,18 +305,13 @@ impl Connection {
 
     /// Prepares the connection for the next client statement. Returns the text to prepare.
     fn before_statement<'a>(&self, sql: SqlText<'a>) -> Result<Cow<'a, str>, SqlError> {
-        self.enter();
-        // Clears what the VFS and the guard (`guard.rs`) recorded about the previous statement.
-        self.link.begin_statement();
-        self.guard.begin();
+        self.begin_statement();
         self.ran.set(None);
 
         // After a rewind, SQLite may remember a schema that was never committed. In this order, a
         // rewind either fails the check, or drops the version that the answer will wait for.
         self.link.read_schema_for(sql);
-        if !self.link.stands() {
-            return Err(rewound());
-        }
+        self.check_valid()?;
         if self.is_autocommit() {
             self.numbering.note_no_transaction();
         }
@@ -372,8 +386,9 @@ impl Connection {
 
     /// Fails if a rewind dropped a version that this connection has seen. The connection is then
     /// useless: every statement answers SQLITE_IOERR.
+    #[inline]
     pub fn check_valid(&self) -> Result<(), SqlError> {
-        if self.link.stands() { Ok(()) } else { Err(rewound()) }
+        if self.link.was_rewound() { Err(rewound()) } else { Ok(()) }
     }
 
     /// Prepares `sql` without running it, and returns what SQLite knows about it.

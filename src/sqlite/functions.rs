@@ -23,7 +23,7 @@ use rusqlite::functions::Context;
 use rusqlite::types::Value;
 use rusqlite::{Connection, Error, Result};
 
-use scalar::{FLAGS, Number, number, real, text};
+use scalar::{FLAGS, Number, number, real, register_all, text};
 
 /// Size limit of a compiled pattern of `regexp`. The same limit applies to the cache that the crate
 /// `regex` builds while it matches the pattern.
@@ -102,9 +102,9 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     }
     connection.create_scalar_function("pi", 0, FLAGS, |_| Ok(std::f64::consts::PI))?;
     connection.create_scalar_function("regexp", 2, FLAGS, |context| regexp(context))?;
-    dates::register(connection)?;
+    register_all(connection, dates::FUNCTIONS)?;
     django::register(connection)?;
-    vector::register(connection)?;
+    register_all(connection, vector::FUNCTIONS)?;
     top_k::register(connection)?;
     percentile::register(connection)?;
     series::register(connection)

@@ -355,7 +355,7 @@ impl Guard {
         self.seen.noted.store(true, Ordering::Relaxed);
     }
 
-    /// Records that the node refused a statement because of its text, before SQLite prepared it.
+    /// Records why the statement is refused. The first reason counts.
     pub(crate) fn note_denied(&self, what: &str) {
         self.note(|notes| {
             notes.denied.get_or_insert(what.to_owned());
@@ -381,15 +381,18 @@ impl Guard {
         if self.seen.internal.load(Ordering::Relaxed) {
             return Authorization::Allow;
         }
-        let needed = match writes_reserved(&context.action, context.database_name) {
-            true => Permission::Node,
-            false => self.needed_to_create(context).unwrap_or_else(|| needed_for(context)),
+
+        let needed = if writes_reserved(&context.action, context.database_name) {
+            Permission::Node
+        } else {
+            self.needed_to_create(context).unwrap_or_else(|| needed_for(context))
         };
         self.seen.needed.set(needed.max(self.seen.needed.get()));
         if let Some(table) = written_table(context) {
             self.seen.writes_main.store(true, Ordering::Relaxed);
             self.seen.writes_keys.fetch_or(is_key_table(table), Ordering::Relaxed);
         }
+
         let verdict = match judge(&context.action, self.shared) {
             _ if super::heap::is_stack_too_deep() => {
                 Verdict::Deny("a statement that is nested this deeply".to_owned())
@@ -407,9 +410,7 @@ impl Guard {
             Verdict::Ignore => Authorization::Ignore,
             Verdict::Own { keeps } => self.own(keeps),
             Verdict::Deny(what) => {
-                self.note(|notes| {
-                    notes.denied.get_or_insert(what);
-                });
+                self.note_denied(&what);
                 Authorization::Deny
             }
         }

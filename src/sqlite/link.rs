@@ -176,10 +176,8 @@ impl Link {
 
     /// Returns the snapshot for a new transaction.
     pub(super) fn take_snapshot(&self) -> Result<Snapshot, PagesError> {
-        match self.reads_head() || planted(Bug::HeadServed) {
-            true => self.store.snapshot_head(),
-            false => self.store.snapshot_applied(),
-        }
+        let reads_head = self.reads_head() || planted(Bug::HeadServed);
+        if reads_head { self.store.snapshot_head() } else { self.store.snapshot_applied() }
     }
 
     /// Runs `end`, which ends the transaction. Returns the snapshot that the transaction had.
@@ -283,22 +281,17 @@ impl Link {
         self.holds_version() && self.held() != Some(self.newest())
     }
 
-    /// False if a rewind dropped a version that the connection has held. The connection must then
+    /// True if a rewind dropped a version that the connection has held. The connection must then
     /// never be used again, because SQLite may have cached a dropped schema. SQLite checks its
     /// cached schema, statements and virtual tables only by the schema cookie. Under another
     /// leader, a different schema can have the same cookie.
     #[inline]
-    pub fn stands(&self) -> bool {
+    pub fn was_rewound(&self) -> bool {
         // Applied versions are never dropped. Neither are versions of the current epoch.
-        self.view != View::Head
-            || self.held_epoch.load(Ordering::Relaxed) == self.store.epoch()
-            || self.held_stands()
-            || planted(Bug::ConnectionReused)
-    }
-
-    fn held_stands(&self) -> bool {
-        let held = self.notes.lock().held;
-        held.is_none_or(|held| self.store.stands(held.epoch, held.version))
+        self.view == View::Head
+            && self.held_epoch.load(Ordering::Relaxed) != self.store.epoch()
+            && self.held().is_some_and(|held| !self.store.stands(held.epoch, held.version))
+            && !planted(Bug::ConnectionReused)
     }
 
     /// Records why a call to the database file failed. The VFS can give SQLite only an error code.

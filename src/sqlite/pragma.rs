@@ -294,6 +294,11 @@ pub(crate) fn setting(sql: &str) -> Option<Setting> {
     Some(Setting { at, is_on: is_fast || pragma.boolean()? })
 }
 
+/// Returns the value that `sql` gives to `PRAGMA foreign_keys`.
+pub(crate) fn foreign_keys(sql: &str) -> Option<bool> {
+    setting(sql).filter(|it| it.name() == FOREIGN_KEYS).map(|it| it.is_on)
+}
+
 /// True when `sql` sets a value, and answers with a row that a request without rows may ignore.
 pub(crate) fn echoes_value(sql: SqlText<'_>) -> bool {
     let sets_secure_delete = || setting(sql.text).is_some_and(|it| it.name() == SECURE_DELETE);

@@ -13,6 +13,7 @@ use std::ffi::{CStr, c_char, c_int, c_void};
 use parking_lot::Mutex;
 use rusqlite::ffi;
 
+use super::query::value_ref;
 use super::temp::TempFile;
 use super::{ValueRef, json};
 use quire_base::limits;
@@ -196,30 +197,12 @@ unsafe fn value_of<'a>(
     column: c_int,
 ) -> Result<ValueRef<'a>, c_int> {
     let mut value = std::ptr::null_mut();
-    // SAFETY: by the contract above. Text and blob are read before their length, as SQLite demands.
-    unsafe {
-        match read(db, column, &raw mut value) {
-            ffi::SQLITE_OK => {}
-            // A virtual column has no stored value.
-            ffi::SQLITE_RANGE | ffi::SQLITE_MISUSE => return Ok(ValueRef::Null),
-            code => return Err(code),
-        }
-        let bytes = |start: *const u8| match usize::try_from(ffi::sqlite3_value_bytes(value))
-            .unwrap_or(0)
-        {
-            0 => Ok(&[][..]),
-            _ if start.is_null() => Err(ffi::SQLITE_NOMEM),
-            len => Ok(std::slice::from_raw_parts(start, len)),
-        };
-        Ok(match ffi::sqlite3_value_type(value) {
-            ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),
-            ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_value_double(value)),
-            ffi::SQLITE_TEXT => match ffi::sqlite3_value_text(value) {
-                start if start.is_null() => return Err(ffi::SQLITE_NOMEM),
-                start => ValueRef::Text(bytes(start)?),
-            },
-            ffi::SQLITE_BLOB => ValueRef::Blob(bytes(ffi::sqlite3_value_blob(value).cast())?),
-            _ => ValueRef::Null,
-        })
+    // SAFETY: by the contract above.
+    match unsafe { read(db, column, &raw mut value) } {
+        // SAFETY: SQLite has just set the value.
+        ffi::SQLITE_OK => unsafe { value_ref(value) }.ok_or(ffi::SQLITE_NOMEM),
+        // A virtual column has no stored value.
+        ffi::SQLITE_RANGE | ffi::SQLITE_MISUSE => Ok(ValueRef::Null),
+        code => Err(code),
     }
 }

@@ -249,24 +249,32 @@ impl Statement {
     /// Returns a value, or `None` if SQLite had no memory for it.
     fn value(&self, at: c_int) -> Option<ValueRef<'_>> {
         // SAFETY: `at` is below the column count, and there is a row. The connection has no mutex,
-        // so its values need no protection. Text and blob are read before their length, as SQLite
-        // demands. They are valid until the next step.
-        unsafe {
-            let value = ffi::sqlite3_column_value(self.0, at);
-            let bytes = |start: *const u8| {
-                let len = usize::try_from(ffi::sqlite3_value_bytes(value)).unwrap_or(0);
-                (!start.is_null()).then(|| std::slice::from_raw_parts(start, len))
-            };
-            // SQLite returns null when it is out of memory, and also for an empty blob.
-            Some(match ffi::sqlite3_value_type(value) {
-                ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),
-                ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_value_double(value)),
-                ffi::SQLITE_TEXT => ValueRef::Text(bytes(ffi::sqlite3_value_text(value))?),
-                ffi::SQLITE_BLOB if ffi::sqlite3_value_bytes(value) == 0 => ValueRef::Blob(&[]),
-                ffi::SQLITE_BLOB => ValueRef::Blob(bytes(ffi::sqlite3_value_blob(value).cast())?),
-                _ => ValueRef::Null,
-            })
-        }
+        // so its values need no protection. They are valid until the next step.
+        unsafe { value_ref(ffi::sqlite3_column_value(self.0, at)) }
+    }
+}
+
+/// Reads a value of SQLite. Returns `None` if SQLite had no memory for it.
+///
+/// # Safety
+/// `value` must stay valid and unchanged while the result is used.
+#[inline]
+pub(super) unsafe fn value_ref<'a>(value: *mut ffi::sqlite3_value) -> Option<ValueRef<'a>> {
+    // SAFETY: by the contract above. Text and blob are read before their length, as SQLite demands.
+    unsafe {
+        let bytes = |start: *const u8| {
+            let len = usize::try_from(ffi::sqlite3_value_bytes(value)).unwrap_or(0);
+            (!start.is_null()).then(|| std::slice::from_raw_parts(start, len))
+        };
+        // SQLite returns null when it is out of memory, and also for an empty blob.
+        Some(match ffi::sqlite3_value_type(value) {
+            ffi::SQLITE_INTEGER => ValueRef::Integer(ffi::sqlite3_value_int64(value)),
+            ffi::SQLITE_FLOAT => ValueRef::Float(ffi::sqlite3_value_double(value)),
+            ffi::SQLITE_TEXT => ValueRef::Text(bytes(ffi::sqlite3_value_text(value))?),
+            ffi::SQLITE_BLOB if ffi::sqlite3_value_bytes(value) == 0 => ValueRef::Blob(&[]),
+            ffi::SQLITE_BLOB => ValueRef::Blob(bytes(ffi::sqlite3_value_blob(value).cast())?),
+            _ => ValueRef::Null,
+        })
     }
 }
 

@@ -105,12 +105,7 @@ impl Stop {
         limit.map_or(Duration::MAX, |limit| limit.clock.monotonic().saturating_add(limit.max))
     }
 
-    /// Runs a statement that `cancel` or the time limit may stop.
-    pub(crate) fn watch<T>(&self, cancel: &Cancel, work: impl FnOnce() -> T) -> T {
-        self.watch_until(self.deadline(), cancel, work)
-    }
-
-    /// Runs a part of a statement that already has a deadline.
+    /// Runs a statement, or a part of one, that `cancel` or the deadline `until` may stop.
     pub(crate) fn watch_until<T>(
         &self,
         until: Duration,

@@ -59,6 +59,11 @@ impl Stored {
     /// Stands for the fingerprint in the `Failure` that replaces a transaction's large outcome.
     pub(crate) const OF_TRANSACTION: u64 = 0;
 
+    pub fn statement(fingerprint: u64, ran: &Ran, rows: Vec<u8>) -> Stored {
+        let Ran { last_insert_rowid, changes, total_changes, .. } = *ran;
+        Stored::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
+    }
+
     /// Encodes the result. Fails if it is too large to be stored.
     pub fn encode(&self) -> Result<Vec<u8>, SqlError> {
         let mut out = vec![LAYOUT];
@@ -99,25 +104,21 @@ impl Stored {
         }
         let stored = match kind {
             STATEMENT => {
-                let fingerprint = reader.u64()?;
-                let last_insert_rowid = i64::from_le_bytes(reader.u64()?.to_le_bytes());
-                let (changes, total_changes) = (reader.u64()?, reader.u64()?);
-                let rows = reader.rest().to_vec();
                 return Ok(Stored::Statement {
-                    fingerprint,
-                    last_insert_rowid,
-                    changes,
-                    total_changes,
-                    rows,
+                    fingerprint: reader.u64()?,
+                    last_insert_rowid: reader.u64()?.cast_signed(),
+                    changes: reader.u64()?,
+                    total_changes: reader.u64()?,
+                    rows: reader.rest().to_vec(),
                 });
             }
             FAILURE => Stored::Failure {
                 fingerprint: reader.u64()?,
-                code: i32::from_le_bytes(reader.u32()?.to_le_bytes()),
+                code: reader.u32()?.cast_signed(),
                 message: reader.text_u32()?.to_owned(),
             },
             TRANSACTION => Stored::Transaction {
-                last_insert_rowid: i64::from_le_bytes(reader.u64()?.to_le_bytes()),
+                last_insert_rowid: reader.u64()?.cast_signed(),
                 changes: reader.u64()?,
                 outcome: reader.bytes_u32()?.to_vec(),
             },
@@ -137,17 +138,13 @@ fn too_large() -> SqlError {
     SqlError::new(ffi::SQLITE_TOOBIG, &text)
 }
 
-/// Sink that passes rows on and also records them as bytes.
-pub(crate) struct Recorder<'a> {
-    sink: &'a mut dyn RowSink,
+/// Sink that records rows as bytes.
+#[derive(Default)]
+pub(crate) struct Recorder {
     rows: Vec<u8>,
 }
 
-impl<'a> Recorder<'a> {
-    pub(crate) fn new(sink: &'a mut dyn RowSink) -> Recorder<'a> {
-        Recorder { sink, rows: Vec::new() }
-    }
-
+impl Recorder {
     /// Returns the recorded bytes. They are empty if there were no columns.
     pub(crate) fn finish(mut self) -> Vec<u8> {
         if !self.rows.is_empty() {
@@ -198,17 +195,15 @@ impl<'a> Recorder<'a> {
     }
 }
 
-impl RowSink for Recorder<'_> {
+impl RowSink for Recorder {
     fn columns(&mut self, columns: Columns<'_>) -> Result<(), SqlError> {
-        self.sink.columns(columns)?;
         self.rows.clear();
         let count = u32::try_from(columns.names().count()).map_err(|_| too_large())?;
         self.rows.extend_from_slice(&count.to_le_bytes());
-        columns.each(|column| self.put_column(column)).collect()
+        columns.iter().try_for_each(|column| self.put_column(column))
     }
 
     fn row(&mut self, values: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        self.sink.row(values)?;
         self.rows.push(ROW);
         values.iter().try_for_each(|value| {
             let put = self.put_value(value);
@@ -253,7 +248,7 @@ fn replay_columns(reader: &mut Reader<&[u8]>, sink: &mut dyn RowSink) -> Result<
 fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
     let mut read = || {
         Ok(match reader.u8()? {
-            1 => Value::Integer(i64::from_le_bytes(reader.u64()?.to_le_bytes())),
+            1 => Value::Integer(reader.u64()?.cast_signed()),
             2 => Value::Float(f64::from_bits(reader.u64()?)),
             3 => Value::Text(reader.bytes_u32()?.into()),
             4 => Value::Blob(Bytes::copy_from_slice(reader.bytes_u32()?)),
@@ -269,13 +264,6 @@ fn read_value(reader: &mut Reader<&[u8]>) -> Result<Value, SqlError> {
 pub(crate) fn from_malformed(malformed: Malformed) -> SqlError {
     let text = format!("the stored result of a request cannot be read: {malformed}");
     SqlError::new(ffi::SQLITE_CORRUPT, &text)
-}
-
-impl Stored {
-    pub fn statement(fingerprint: u64, ran: &Ran, rows: Vec<u8>) -> Stored {
-        let Ran { last_insert_rowid, changes, total_changes, .. } = *ran;
-        Stored::Statement { fingerprint, last_insert_rowid, changes, total_changes, rows }
-    }
 }
 
 #[cfg(test)]
@@ -297,8 +285,7 @@ mod tests {
     }
 
     fn recorded() -> Vec<u8> {
-        let mut anything = Anything;
-        let mut recorder = Recorder::new(&mut anything);
+        let mut recorder = Recorder::default();
         let columns =
             [Column { name: "a", declared: Some("DATE") }, Column { name: "b", declared: None }];
         recorder.columns(Columns::listed(&columns)).unwrap();

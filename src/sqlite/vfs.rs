@@ -318,7 +318,7 @@ impl MainFile {
             // The check for a rewind must come after the snapshot is taken. In the other order, a
             // rewind between the check and the snapshot would go unnoticed. The connection could
             // then use a dropped schema on the new snapshot.
-            if !self.link.stands() {
+            if self.link.was_rewound() {
                 return Err(self.fail(PagesError::Rewound));
             }
             self.link.note_seen(&snapshot);

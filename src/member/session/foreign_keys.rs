@@ -78,10 +78,8 @@ impl Session {
         let in_transaction = self.in_transaction() && !self.is_single_request;
         let state = &mut self.foreign_keys;
         state.is_next_chosen = &*work.sql == quire_schema::FIRE_ACTIONS;
-        if let Some(setting) = pragma::setting(&work.sql)
-            && setting.name() == pragma::FOREIGN_KEYS
-        {
-            state.choice = state.choice.after(setting.is_on, in_transaction);
+        if let Some(is_on) = pragma::foreign_keys(&work.sql) {
+            state.choice = state.choice.after(is_on, in_transaction);
         }
     }
 
@@ -95,10 +93,8 @@ impl Session {
             return self.run_on_own(work).await;
         }
 
-        let is_setting =
-            matches!(work.verb, Verb::Pragma | Verb::Explain) && pragma::is_setting(&work.sql);
-        let setting = if is_setting { pragma::setting(&work.sql) } else { None };
-        let wanted = setting.filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on);
+        let may_be_pragma = matches!(work.verb, Verb::Pragma | Verb::Explain);
+        let wanted = if may_be_pragma { pragma::foreign_keys(&work.sql) } else { None };
 
         let answer = self.run_on_own(work).await?;
         match wanted {

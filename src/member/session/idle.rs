@@ -5,20 +5,20 @@ use std::time::Duration;
 use quire_base::limits;
 
 use super::super::databases::queue::{Exceeded, Limit};
-use super::{Session, WAITED_TOO_LONG};
+use super::{Session, SlotGuard, WAITED_TOO_LONG};
 
 /// Reason in the client's errors after `timeouts.idle_transaction` has ended its transaction.
 const IDLE_TOO_LONG: &str = "it was idle for too long (timeouts.idle_transaction)";
 
 impl Session {
     /// Waits until the idle transaction has reached a time limit, and rolls it back. The caller
-    /// drops this future when the client sends a request. `waited` is as for
+    /// drops this future when the client sends a request. `waited` is passed to
     /// [`Session::blocks_others_too_long`].
     pub(crate) async fn expire_when_idle(&mut self, waited: Duration) {
         let max = self.member.config().timeouts.idle_transaction;
         let is_limited = !max.is_zero() && self.in_transaction() && !self.is_exempt;
 
-        let blocks = self.idle_until_exceeded(waited);
+        let blocks = self.blocks_others_too_long(waited);
         let exceeded = if is_limited {
             tokio::time::timeout(max, blocks).await.ok()
         } else {
@@ -27,21 +27,13 @@ impl Session {
         self.expire(&exceeded.map_or_else(|| IDLE_TOO_LONG.to_owned(), reason));
     }
 
-    /// Rolls the transaction back if it [is overdue](Session::is_overdue), and then returns true.
+    /// Rolls the transaction back if other sessions have waited too long for it in total, and then
+    /// returns true.
     pub(crate) fn expire_if_overdue(&mut self) -> bool {
-        self.is_overdue() && self.expire(&reason(Exceeded::Transaction))
-    }
-
-    /// Waits until the open transaction has delayed other sessions for too long, in total or while
-    /// its client is idle. `idle` is the value that [`Session::waited`] had when the client's last
-    /// statement ended.
-    pub(crate) async fn blocks_others_too_long(&mut self, idle: Duration) {
-        self.idle_until_exceeded(idle).await;
-    }
-
-    /// Returns true if other sessions have waited too long for the open transaction in total.
-    pub(crate) fn is_overdue(&self) -> bool {
-        !self.is_exempt && self.own_slot().is_some_and(|slot| slot.is_overdue(self.total_limit()))
+        let is_overdue = |slot: &SlotGuard| slot.is_overdue(self.total_limit());
+        !self.is_exempt
+            && self.own_slot().is_some_and(is_overdue)
+            && self.expire(&reason(Exceeded::Transaction))
     }
 
     /// Returns the time that other sessions have waited for this transaction.
@@ -49,7 +41,10 @@ impl Session {
         self.own_slot().map_or(Duration::ZERO, |slot| slot.waited(self.idle_limit()))
     }
 
-    async fn idle_until_exceeded(&mut self, waited_before: Duration) -> Exceeded {
+    /// Waits until the open transaction has delayed other sessions for too long, in total or while
+    /// its client is idle. `waited_before` is the value that [`Session::waited`] had when the
+    /// client's last statement ended.
+    pub(crate) async fn blocks_others_too_long(&mut self, waited_before: Duration) -> Exceeded {
         let total = self.total_limit();
         let mut idle = self.idle_limit();
         idle.waited_max = idle.waited_max.saturating_add(waited_before);

@@ -39,16 +39,11 @@ impl Session {
     /// Sets the request id of the next statement, or of the transaction that it begins. The request
     /// runs once, even if sent several times. The client first sent the request at most `age` ago.
     pub fn set_request(&mut self, id: RequestId, age: Duration) {
-        self.set_request_after(id, age, None);
+        self.set_request_within(id, age, None, Retention::default());
     }
 
-    /// Like [`Session::set_request`]. With `after`, a position of [`Request::after`] replaces
-    /// `age`.
-    pub(crate) fn set_request_after(&mut self, id: RequestId, age: Duration, after: Option<i64>) {
-        self.set_request_within(id, age, after, Retention::default());
-    }
-
-    /// Like [`Session::set_request_after`], with the limits within which the id is remembered.
+    /// Like [`Session::set_request`], with the limits within which the id is remembered. With
+    /// `after`, a position of [`Request::after`] replaces `age`.
     pub(crate) fn set_request_within(
         &mut self,
         id: RequestId,

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 
 use crate::sqlite::SqlText;
 use crate::sqlite::connection::ID_TABLES;
-use crate::sqlite::tokens::{is_any, tokens, unquote};
+use crate::sqlite::tokens::{is_any, offset, tokens, unquote};
 use quire_base::sql::{self, Verb};
 
 /// The lists of tables, each with its column for the name of a table.
@@ -76,8 +76,7 @@ fn without_schema(sql: &str) -> Option<String> {
         return None;
     }
 
-    let offset = |token: &str| token.as_ptr().addr().checked_sub(sql.as_ptr().addr());
-    Some(format!("{} {}", sql.get(..offset(schema)?)?, sql.get(offset(list)?..)?))
+    Some(format!("{} {}", sql.get(..offset(sql, schema))?, sql.get(offset(sql, list)..)?))
 }
 
 /// Returns the condition that `column` names no table that is hidden from `query`.

@@ -166,7 +166,9 @@ impl SessionRecords {
         let others = records.iter().filter(|record| record.number != without);
         let mut sessions: Vec<SessionInfo> = others.map(|record| record.info()).collect();
         let now = member.env().clock.monotonic();
-        slots.iter().for_each(|slot| note_slot(slot, now, &mut sessions));
+        for slot in &slots {
+            note_slot(slot, now, &mut sessions);
+        }
         sessions.sort_by_key(SessionInfo::order);
         let total = u64::try_from(sessions.len()).unwrap_or(u64::MAX);
         sessions.truncate(limits::SESSIONS_LISTED_MAX);
@@ -191,23 +193,19 @@ impl SessionRecords {
 /// Notes in `sessions` how long each session has held `slot` or waited for it. `sessions` must be
 /// sorted by number.
 fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
-    let mut find = |number: u64, note: &mut dyn FnMut(&mut SessionInfo)| {
-        if let Ok(at) = sessions.binary_search_by_key(&number, |session| session.id)
-            && let Some(session) = sessions.get_mut(at)
-        {
-            note(session);
-        }
-    };
-    if let Some(holder) = slot.holder {
-        find(holder.session, &mut |session| {
-            session.holds_slot_ms = millis(now.saturating_sub(holder.since));
-            session.others_waited_ms = millis(slot.waited);
-        });
+    fn find(sessions: &mut [SessionInfo], number: u64) -> Option<&mut SessionInfo> {
+        sessions.get_mut(sessions.binary_search_by_key(&number, |session| session.id).ok()?)
+    }
+    if let Some(holder) = slot.holder
+        && let Some(session) = find(sessions, holder.session)
+    {
+        session.holds_slot_ms = millis(now.saturating_sub(holder.since));
+        session.others_waited_ms = millis(slot.waited);
     }
     for turn in &slot.waiting {
-        find(turn.session, &mut |session| {
+        if let Some(session) = find(sessions, turn.session) {
             session.waits_for_slot_ms = millis(now.saturating_sub(turn.since));
-        });
+        }
     }
 }
 
@@ -295,18 +293,14 @@ impl SessionRecord {
             (false, false) => Ended::Connection,
         };
         self.finish(false);
-        self.tell_ended(ended);
-        ended
-    }
 
-    /// Answers the waiting operators.
-    pub(crate) fn tell_ended(&self, ended: Ended) {
         let mut state = self.state.lock();
         self.is_asked.store(false, Ordering::Release);
         for operator in state.asking.drain(..) {
             // The operator may have gone.
             let _ = operator.send(ended);
         }
+        ended
     }
 
     fn ask_to_end(&self) -> oneshot::Receiver<Ended> {

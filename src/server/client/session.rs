@@ -419,7 +419,7 @@ impl ClientSession {
     pub(crate) async fn supervise_send(&mut self) {
         tokio::select! {
             biased;
-            () = self.session.blocks_others_too_long(self.waited) => {}
+            _ = self.session.blocks_others_too_long(self.waited) => {}
             () = self.record.asked_to_end() => {}
         }
     }

@@ -76,7 +76,8 @@ impl Reporter {
             _ => Reported::NotAll,
         };
         if *reported == Reported::NotAll && self.is_reporting() {
-            self.rowids.note_unknown(self.next_version());
+            let version = self.next_version();
+            self.rowids.recent().note_unknown(version);
         }
     }
 
@@ -118,7 +119,7 @@ impl Reporter {
             self.rowids.note_write(&Write { table, rowid, is_insert, is_delete, version });
             // The statement may have begun before any concurrent transaction did.
             if transaction.reported == Reported::NotAll {
-                self.rowids.note_unknown(version);
+                self.rowids.recent().note_unknown(version);
             }
         }
     }

@@ -13,10 +13,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use super::footprint::{Footprint, TableId};
-use super::recent::{RecentUse, Search};
+use super::recent::RecentUse;
 use crate::sqlite::Value;
 
 /// Once this many tables have counters, a new one drops all counters without reserved numbers.
@@ -227,34 +227,9 @@ impl Rowids {
         }
     }
 
-    /// Notes that the holder of the slot has statements with unknown footprints.
-    pub(super) fn note_unknown(&self, version: u64) {
-        self.state.lock().recent.note_unknown(version);
-    }
-
-    /// See [`RecentUse::has_read_clock`].
-    pub(crate) fn has_read_clock(&self, snapshot: u64, version: u64) -> bool {
-        self.state.lock().recent.has_read_clock(snapshot, version)
-    }
-
-    /// Returns the keyed queries and the rowids that they must not find. `None` if some may.
-    pub(crate) fn keyed_pairs(
-        &self,
-        snapshot: u64,
-        version: u64,
-    ) -> Option<Vec<(Arc<Search>, i64)>> {
-        self.state.lock().recent.keys.pairs(snapshot, version)
-    }
-
-    /// See [`RecentUse::order_matters`].
-    pub(crate) fn order_matters(
-        &self,
-        footprint: &Footprint,
-        params: &[Value],
-        snapshot: u64,
-        version: u64,
-    ) -> bool {
-        self.state.lock().recent.order_matters(footprint, params, snapshot, version)
+    /// Locks the counters, and returns the record of what the holders of the slot have done.
+    pub(in crate::sqlite) fn recent(&self) -> MappedMutexGuard<'_, RecentUse> {
+        MutexGuard::map(self.state.lock(), |state| &mut state.recent)
     }
 }
 

@@ -20,7 +20,9 @@ use super::super::guard::{is_key_table, is_reserved};
 use super::super::preupdate::{self, Collector, Record, Records};
 use super::super::tokens::is_any;
 use super::super::{SqlText, json};
-use super::{Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View};
+use super::{
+    Connection, Ran, RefusalNotingSink, RowSink, SqlError, Statement, Verb, View, insert_bounded,
+};
 use quire_base::{Permission, sql};
 
 /// Names and columns of the two tables. A change is JSON in a blob, so that its length is the same
@@ -334,11 +336,7 @@ impl Connection {
             return Ok(known.clone());
         }
         let columns: Arc<[_]> = self.unjudged(|| read_columns(&self.raw, table))?.into();
-        let mut tables = self.recorder.tables.borrow_mut();
-        if tables.len() == TABLES_MAX {
-            tables.clear();
-        }
-        tables.insert(table.to_owned(), columns.clone());
+        insert_bounded(&self.recorder.tables, TABLES_MAX, table.to_owned(), columns.clone());
         Ok(columns)
     }
 

@@ -74,7 +74,7 @@ impl Connection {
         work: impl FnOnce() -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
         if budget == Budget::Unlimited {
-            let done = self.stop.watch(cancel, work);
+            let done = self.stop.watch_until(self.stop.deadline(), cancel, work);
             return self.within_time(done);
         }
 

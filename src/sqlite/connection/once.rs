@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rusqlite::{Statement, ffi, params};
+use rusqlite::{OptionalExtension as _, Statement, ffi, params};
 use xxhash_rust::xxh3::Xxh3;
 
 use quire_base::planted::{Bug, planted};
@@ -181,24 +181,11 @@ pub(super) fn fingerprint<'a>(statements: impl IntoIterator<Item = (&'a str, &'a
     hash.digest()
 }
 
-/// Takes rows, and keeps none.
-struct Discard;
-
-impl RowSink for Discard {
-    fn columns(&mut self, _: Columns<'_>) -> Result<(), SqlError> {
-        Ok(())
-    }
-
-    fn row(&mut self, _: &[ValueRef<'_>]) -> Result<(), SqlError> {
-        Ok(())
-    }
-}
-
 /// Passes rows on, and records them as long as they can be stored.
 struct Recording<'a> {
     sink: &'a mut dyn RowSink,
     /// `None` once the rows are too large, if the sink does not need them stored.
-    recorder: Option<Recorder<'a>>,
+    recorder: Option<Recorder>,
 }
 
 impl Recording<'_> {
@@ -277,9 +264,7 @@ impl Connection {
         sink: &mut dyn RowSink,
         work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
     ) -> Result<Ran, SqlError> {
-        self.enter();
-        self.link.begin_statement();
-        self.guard.begin();
+        self.begin_statement();
         self.check_valid()?;
         self.follow_statistics()?;
         self.run_own_statement(BEGIN, execute)?;
@@ -308,8 +293,7 @@ impl Connection {
         work: impl FnOnce(&mut dyn RowSink) -> Result<Ran, SqlError>,
     ) -> Result<Result<Ran, SqlError>, SqlError> {
         let before = self.raw.total_changes();
-        let mut discard = Discard;
-        let mut recording = Recording { sink, recorder: Some(Recorder::new(&mut discard)) };
+        let mut recording = Recording { sink, recorder: Some(Recorder::default()) };
         let result = work(&mut recording);
         let stored = match &result {
             Ok(ran) => recording.finish(fingerprint, ran),
@@ -331,16 +315,15 @@ impl Connection {
     /// Looks up the stored result of a request. Call this before the request's transaction begins.
     /// Fails if the result may have been deleted.
     pub fn find_request(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
-        self.enter();
-        self.link.begin_statement();
-        self.guard.begin();
+        self.begin_statement();
         self.find(request).map_err(|error| self.explain(error))
     }
 
     fn find(&self, request: &Request) -> Result<Option<Stored>, SqlError> {
         let found = self.run_own_statement(request.retention.table().find, |statement| {
-            let mut rows = statement.query([request.id.0.as_slice()])?;
-            rows.next()?.map(|row| row.get::<_, Vec<u8>>(0)).transpose()
+            statement
+                .query_row([request.id.0.as_slice()], |row| row.get::<_, Vec<u8>>(0))
+                .optional()
         });
         match found {
             Ok(Some(result)) => Stored::decode(&result).map(Some).map_err(from_malformed),
@@ -423,9 +406,7 @@ impl Connection {
     /// Stores the result of a client's open transaction, just before the client's COMMIT runs. An
     /// error leaves the transaction unchanged.
     pub fn remember_transaction(&self, request: &Request, stored: &Stored) -> Result<(), SqlError> {
-        self.enter();
-        self.link.begin_statement();
-        self.guard.begin();
+        self.begin_statement();
         self.check_valid()?;
         let saved = self.internally("SAVEPOINT quire_request");
         let remembered = saved.and_then(|()| {
@@ -515,8 +496,7 @@ fn execute(statement: &mut Statement<'_>) -> rusqlite::Result<()> {
 }
 
 fn first(statement: &mut Statement<'_>) -> rusqlite::Result<Option<(i64, i64)>> {
-    let mut rows = statement.query([])?;
-    rows.next()?.map(|row| Ok((row.get(0)?, row.get(1)?))).transpose()
+    statement.query_row([], |row| row.try_into()).optional()
 }
 
 struct Last {
@@ -535,11 +515,8 @@ impl Last {
 }
 
 fn last(statement: &mut Statement<'_>) -> rusqlite::Result<Option<Last>> {
-    let mut rows = statement.query([])?;
-    let read = |row: &rusqlite::Row<'_>| {
-        Ok(Last { position: row.get(0)?, at: row.get(1)?, bytes: row.get(2)? })
-    };
-    rows.next()?.map(read).transpose()
+    let row = statement.query_row([], |row| row.try_into()).optional()?;
+    Ok(row.map(|(position, at, bytes)| Last { position, at, bytes }))
 }
 
 fn answer_again(stored: Stored, fingerprint: u64, sink: &mut dyn RowSink) -> Result<Ran, SqlError> {

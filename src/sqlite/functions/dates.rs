@@ -8,11 +8,11 @@ use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Span};
 use rusqlite::functions::Context;
 use rusqlite::types::{Value, ValueRef};
-use rusqlite::{Connection, Error, Result};
+use rusqlite::{Error, Result};
 
-use super::scalar::{Number, Scalar, fail, number, register_all};
+use super::scalar::{Number, Scalar, fail, number};
 
-const FUNCTIONS: &[Scalar] = &[
+pub(super) const FUNCTIONS: &[Scalar] = &[
     ("django_date_extract", 2, |it| extract(it, moment(text(it, 1)))),
     ("django_datetime_extract", 4, |it| extract(it, zoned(it, 1)?)),
     ("django_time_extract", 2, |it| extract(it, time(text(it, 1)))),
@@ -34,10 +34,6 @@ const FUNCTIONS: &[Scalar] = &[
 ];
 
 const DAY_MICROS: i64 = 86_400_000_000;
-
-pub(super) fn register(connection: &Connection) -> Result<()> {
-    register_all(connection, FUNCTIONS)
-}
 
 fn text<'a>(context: &'a Context<'_>, at: usize) -> Option<&'a str> {
     context.get_raw(at).as_str().ok()

@@ -8,11 +8,11 @@
 use std::borrow::Cow;
 
 use half::{bf16, f16};
+use rusqlite::Result;
 use rusqlite::functions::Context;
 use rusqlite::types::{Value, ValueRef};
-use rusqlite::{Connection, Result};
 
-use super::scalar::{Number, Scalar, fail, number, register_all};
+use super::scalar::{Number, Scalar, fail, number};
 
 const DIMENSIONS_MAX: usize = 65_536;
 
@@ -28,7 +28,7 @@ enum Kind {
     Bf16 = 6,
 }
 
-const FUNCTIONS: &[Scalar] = &[
+pub(super) const FUNCTIONS: &[Scalar] = &[
     ("vector", 1, |context| convert(context, Kind::F32)),
     ("vector32", 1, |context| convert(context, Kind::F32)),
     ("vector64", 1, |context| convert(context, Kind::F64)),
@@ -40,10 +40,6 @@ const FUNCTIONS: &[Scalar] = &[
     ("vector_distance_cos", 2, cosine),
     ("vector_distance_l2", 2, euclidean),
 ];
-
-pub(super) fn register(connection: &Connection) -> Result<()> {
-    register_all(connection, FUNCTIONS)
-}
 
 struct Vector {
     kind: Kind,

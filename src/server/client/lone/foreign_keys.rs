@@ -97,8 +97,7 @@ fn concerned_by(sql: &str) -> Option<Doubt> {
 impl ClientKeys {
     /// Notes a statement before it runs. `in_transaction`: the client has begun a transaction.
     pub(crate) fn follow(&mut self, sql: &str, in_transaction: bool) {
-        let setting = pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS);
-        let Some(setting) = setting else {
+        let Some(is_on) = pragma::foreign_keys(sql) else {
             // A dump of empty tables has an OFF and a transaction, but writes no row.
             let ends_script = || {
                 in_transaction
@@ -114,7 +113,7 @@ impl ClientKeys {
         if self.said != Said::UnusedOff {
             self.created.clear();
         }
-        self.said = match (setting.is_on, self.said) {
+        self.said = match (is_on, self.said) {
             (true, Said::UnusedOff | Said::UsedOff | Said::ClosingOn) => Said::ClosingOn,
             (true, _) => Said::UnusedOn,
             (false, _) => Said::UnusedOff,

@@ -63,11 +63,8 @@ impl Order {
 
 /// True if the request ends with an ON that closes no OFF of its own, unlike that of `migrate()`.
 fn has_lone_on<'a, I: Iterator<Item = &'a str>>(statements: impl Fn() -> I) -> bool {
-    let foreign_keys_of = |sql: &str| {
-        pragma::setting(sql).filter(|it| it.name() == pragma::FOREIGN_KEYS).map(|it| it.is_on)
-    };
-    statements().last().and_then(foreign_keys_of) == Some(true)
-        && !statements().any(|sql| foreign_keys_of(sql) == Some(false))
+    statements().last().and_then(pragma::foreign_keys) == Some(true)
+        && !statements().any(|sql| pragma::foreign_keys(sql) == Some(false))
 }
 
 /// The position of one request in the [`Order`]. Later requests go on when it is dropped.

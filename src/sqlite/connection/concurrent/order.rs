@@ -23,7 +23,7 @@ use quire_base::sql::Verb;
 use super::transcript::Transcript;
 use crate::sqlite::concurrent::footprint::{Footprint, Roots};
 use crate::sqlite::concurrent::recent::Search;
-use crate::sqlite::connection::{Connection, SqlError, SqlText, Value};
+use crate::sqlite::connection::{Connection, SqlError, SqlText, Value, insert_bounded};
 
 /// Limit of [`Footprints::known`].
 const FOOTPRINTS_MAX: usize = 128;
@@ -41,15 +41,6 @@ impl Footprints {
     pub(crate) fn forget(&self) {
         self.roots.take();
         self.known.take();
-    }
-
-    /// Keeps a footprint. If the cache is full, it starts again from empty.
-    fn remember(&self, hash: u128, footprint: Option<Arc<Footprint>>) {
-        let mut known = self.known.borrow_mut();
-        if known.len() == FOOTPRINTS_MAX {
-            known.clear();
-        }
-        known.insert(hash, footprint);
     }
 
     /// Reads the footprint from the program that SQLite compiles for `sql`.
@@ -112,7 +103,8 @@ impl Connection {
     pub(super) fn is_behind_clock(&self, transcript: &Transcript) -> bool {
         let Some(reporter) = &self.numbering.reporter else { return true };
         let Some(snapshot) = transcript.snapshot else { return true };
-        reporter.rowids.has_read_clock(snapshot, reporter.next_version())
+        let version = reporter.next_version();
+        reporter.rowids.recent().has_read_clock(snapshot, version)
     }
 
     /// Returns true if the transaction must not commit with rowids or times that make it seem
@@ -125,12 +117,13 @@ impl Connection {
         let version = reporter.next_version();
         for step in transcript.steps.iter().filter(|step| uses_rows(SqlText::new(&step.sql))) {
             let Some(footprint) = self.footprint(&step.sql)? else { return Ok(true) };
-            if reporter.rowids.order_matters(&footprint, &step.params, snapshot, version) {
+            if reporter.rowids.recent().order_matters(&footprint, &step.params, snapshot, version) {
                 return Ok(true);
             }
         }
 
-        let Some(pairs) = reporter.rowids.keyed_pairs(snapshot, version) else { return Ok(true) };
+        let pairs = reporter.rowids.recent().keys.pairs(snapshot, version);
+        let Some(pairs) = pairs else { return Ok(true) };
         match self.ask(|| Ok(self.unjudged(|| finds_any(&self.raw, &pairs))?)) {
             // The table or its column has been renamed meanwhile.
             Err(error) if error.code == ffi::SQLITE_ERROR => Ok(true),
@@ -162,7 +155,7 @@ impl Connection {
             read => read?.map(Arc::new),
         };
 
-        footprints.remember(hash, footprint.clone());
+        insert_bounded(&footprints.known, FOOTPRINTS_MAX, hash, footprint.clone());
         Ok(footprint)
     }
 }

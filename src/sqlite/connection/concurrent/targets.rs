@@ -9,6 +9,7 @@ use quire_base::sql;
 use super::order::Footprints;
 use crate::sqlite::concurrent::reporter::Reporter;
 use crate::sqlite::concurrent::rowids::Reserved;
+use crate::sqlite::connection::insert_bounded;
 use crate::sqlite::layout::Layout;
 use crate::sqlite::tokens::{is_any, quoted, tokens};
 use crate::sqlite::{MARK, Value, ValueRef};
@@ -139,11 +140,7 @@ impl Numbering {
         }
         let target = read()?;
         if !self.is_schema_unsure.get() {
-            let mut targets = self.targets.borrow_mut();
-            if targets.len() == TARGETS_MAX {
-                targets.clear();
-            }
-            targets.insert(name.to_owned(), target.clone());
+            insert_bounded(&self.targets, TARGETS_MAX, name.to_owned(), target.clone());
         }
         Ok(target)
     }
@@ -165,11 +162,7 @@ impl Numbering {
         }
         let plan = make()?;
         if !self.is_schema_unsure.get() {
-            let mut plans = self.plans.borrow_mut();
-            if plans.len() == PLANS_MAX {
-                plans.clear();
-            }
-            plans.insert(sql.into(), (given, plan.clone()));
+            insert_bounded(&self.plans, PLANS_MAX, sql.into(), (given, plan.clone()));
         }
         Ok(plan)
     }

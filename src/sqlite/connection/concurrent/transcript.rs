@@ -198,20 +198,6 @@ impl Transcriber {
             step.answer = hasher.digest(Outcome::Failed(error), None);
         }
     }
-
-    /// Records no further statement. Returns false if there is no transcript.
-    fn close(&self) -> bool {
-        let mut transcript = self.transcript.borrow_mut();
-        let Some(transcript) = transcript.as_mut() else { return false };
-        transcript.is_closed = true;
-        true
-    }
-
-    fn expect_more(&self) {
-        if let Some(transcript) = self.transcript.borrow_mut().as_mut() {
-            transcript.goes_on = true;
-        }
-    }
 }
 
 /// What a session asks of its connection's transcript.
@@ -263,7 +249,10 @@ impl Connection {
         if !self.is_replay_short() {
             self.end_transcript();
         }
-        self.transcriber.close()
+        let mut transcript = self.transcriber.transcript.borrow_mut();
+        let Some(transcript) = transcript.as_mut() else { return false };
+        transcript.is_closed = true;
+        true
     }
 
     #[inline]
@@ -279,7 +268,9 @@ impl Connection {
 
     /// Notes that more statements will follow the replay. They may rely on the order of rowids.
     pub(crate) fn expect_more(&self) {
-        self.transcriber.expect_more();
+        if let Some(transcript) = self.transcriber.transcript.borrow_mut().as_mut() {
+            transcript.goes_on = true;
+        }
     }
 
     /// True if `sql` changes a setting, so that a replay would run the earlier statements
