@@ -5,7 +5,7 @@
 //! transaction is open. It keeps that connection afterwards if the client has set state on it (a
 //! temp table, `PRAGMA foreign_keys = ..`).
 //!
-//! `Session::run` chooses among them. It goes on in `reader.rs`, in `Session::run_in_slot`, or in
+//! `Session::run` chooses among them. It continues in `reader.rs`, in `Session::run_in_slot`, or in
 //! `own.rs`. For a concurrent transaction, begin with `replay.rs`.
 //!
 //! Each answer leaves through `exit.rs`. It waits there until the versions that its statements have
@@ -83,7 +83,7 @@ pub enum Answer<S> {
 
 /// Result of trying a statement on one kind of connection.
 enum Attempt<S> {
-    Answer(Draft<Answer<S>>),
+    Finished(Draft<Answer<S>>),
     /// The statement has not run: SQLite says that it needs another connection.
     Elsewhere(Route, Box<Work<S>>),
 }
@@ -105,7 +105,8 @@ impl Own {
 /// Connection of a query that has more rows.
 enum Reading {
     Pooled(Borrowed),
-    Own,
+    /// The session's own connection.
+    Session,
 }
 
 pub struct Session {
@@ -429,7 +430,7 @@ impl Session {
         let no_query = || Failure::Stopped("no query is in progress on this connection".to_owned());
         let draft = match self.reading.take() {
             Some(Reading::Pooled(reader)) => self.read_on(reader, None, cancel, sink).await,
-            Some(Reading::Own) => match self.own.take() {
+            Some(Reading::Session) => match self.own.take() {
                 Some(own) => self.read_own(own, None, cancel, sink).await,
                 None => Err(Failure::NotLeader.into()),
             },
@@ -447,7 +448,7 @@ impl Session {
 
     // ---- one statement
 
-    /// Runs one statement. Its first words select the connection. The statement moves to another
+    /// Runs one statement. Its first word selects the connection. The statement moves to another
     /// connection if SQLite finds that it writes, or that it needs the own connection.
     async fn run<S: RowSink + Send + 'static>(
         &mut self,
@@ -485,7 +486,7 @@ impl Session {
                 }
             };
             match next {
-                Attempt::Answer(answer) => return Ok(answer),
+                Attempt::Finished(answer) => return Ok(answer),
                 Attempt::Elsewhere(other_route, returned_work) => {
                     route = other_route;
                     work = returned_work;
@@ -494,7 +495,7 @@ impl Session {
         }
     }
 
-    /// Drops what an earlier statement has left, if it does not hold for the next one.
+    /// Drops a connection of an old epoch, and a check of the read level whose snapshot has ended.
     fn begin_statement(&mut self) -> Result<(), Failure> {
         self.leave_old_epoch()?;
         if !(self.in_transaction() && self.holds_snapshot()) {
@@ -557,7 +558,7 @@ impl Session {
         self.usage.add(&done);
         self.depend_on(versions);
         self.count(work.verb, done.ran);
-        Ok(Attempt::Answer(Draft::new(Answer::Done(done.result?, work.sink))))
+        Ok(Attempt::Finished(Draft::new(Answer::Done(done.result?, work.sink))))
     }
 
     /// Takes a permit to run `work` on this thread, which also serves sockets. Returns `None` if no

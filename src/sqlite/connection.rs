@@ -407,8 +407,8 @@ impl Connection {
             let notes = self.guard.notes();
             let needs_own_connection = notes.needs_own_connection;
             // On a shared connection, the guard refuses a statement that needs the session's own
-            // connection. That refusal is a result here, not an error. The guard's notes identify
-            // it, because SQLite's error code depends on what was refused.
+            // connection. That refusal is a result here, not an error. The guard's findings
+            // identify it, because SQLite's error code depends on what was refused.
             if self.guard.is_shared() && needs_own_connection && notes.denied.is_none() {
                 return Ok(Described { needs_own_connection, ..Described::default() });
             }
@@ -450,8 +450,8 @@ impl Connection {
         ran
     }
 
-    /// Frees the disk space that a failed write has left in temporary databases. SQLite rolls such a
-    /// file back only at its next use, and until then the full disk would stop all other writers.
+    /// Frees the disk space that a failed write has left in temporary databases. SQLite rolls such
+    /// a file back only at its next use, and until then the full disk would stop all other writers.
     fn shrink_temporary_databases(&self) {
         if !self.has_client_state() {
             return;
@@ -465,7 +465,7 @@ impl Connection {
         }
     }
 
-    /// If no transaction is open, drops the transcript and the notes about rowids of the last one.
+    /// If no transaction is open, drops the transcript and the reserved rowids of the last one.
     pub(crate) fn follow_transaction(&self) {
         if self.is_autocommit() {
             self.end_transcript();
@@ -474,7 +474,7 @@ impl Connection {
         }
     }
 
-    /// Runs a statement. First gives it reserved rowids and a place in the transcript, as far as it
+    /// Runs a statement. First gives it reserved rowids and a step in the transcript, as far as it
     /// needs them.
     fn step_numbered(
         &self,
@@ -532,7 +532,8 @@ impl Connection {
             return Err(SqlError::new(ffi::SQLITE_ERROR, "bind parameters"));
         }
 
-        // Concurrent transactions need to know what the holder of the slot does: see `order.rs`.
+        // Concurrent transactions need to know what the holder of the slot does: see
+        // `concurrent/order.rs`.
         self.report_statement(sql, params)?;
         let ran = statement.with_params(params, |statement| self.step_bound(sql, statement, sink));
         self.note_scan(statement);
@@ -541,7 +542,8 @@ impl Connection {
         {
             reporter.note_undone();
             if ran.as_ref().is_err_and(|error| error.primary() == ffi::SQLITE_CONSTRAINT) {
-                // The error tells the client of a row that the footprint does not show.
+                // The error reveals a row to the client, but the statement's footprint (the tables
+                // and rows that it uses) does not list that row.
                 reporter.note_statement(None, &[]);
             }
         }

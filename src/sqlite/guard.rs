@@ -1,13 +1,13 @@
 //! Rules for a client's SQL. While SQLite prepares a statement, it asks a callback (the authorizer)
-//! to allow or deny each action. This module answers, and notes which kind of connection the
+//! to allow or deny each action. This module answers, and records which kind of connection the
 //! statement needs. [`pragma`] has the rules for PRAGMAs.
 //!
 //! A shared connection serves several sessions. So it refuses a statement that uses per-connection
 //! state, such as a transaction or a temp table. The session then prepares the statement on a
 //! connection of its own.
 //!
-//! The authorizer also notes the [`Permission`] that a statement needs. The statement keeps that
-//! note in the cache, and is checked against its caller's permission each time it is used.
+//! The authorizer also records the [`Permission`] that a statement needs. The statement keeps that
+//! permission in the cache, and is checked against its caller's permission each time it is used.
 //!
 //! *Invariant*: unknown actions are denied. No statement names a file. No statement of a client
 //! writes to a table of the node itself.
@@ -232,7 +232,7 @@ struct SeenByAuthorizer {
     writes_main: AtomicBool,
     /// Set if the statement has named a table or a view to create in `main`.
     names_new_table: AtomicBool,
-    /// Set, and never cleared, once a statement that writes keys was prepared.
+    /// Set, and never cleared, once a statement that writes to `ev_key` was prepared.
     writes_keys: AtomicBool,
 }
 
@@ -300,7 +300,7 @@ impl Guard {
         Ok(needed)
     }
 
-    /// True when the present user has the permission `needed`. Otherwise notes the refusal.
+    /// True when the present user has the permission `needed`. Otherwise records the refusal.
     #[inline]
     pub(crate) fn allows(&self, needed: Permission) -> bool {
         if needed > self.permission() {
@@ -313,7 +313,7 @@ impl Guard {
         self.shared
     }
 
-    /// Clears the notes before a statement is prepared.
+    /// Clears the findings before a statement is prepared.
     #[inline]
     pub(crate) fn begin(&self) {
         self.seen.needed.set(Permission::Read);
@@ -339,7 +339,7 @@ impl Guard {
         self.seen.has_client_state.load(Ordering::Relaxed)
     }
 
-    /// True once a statement that writes keys was prepared. It may still be in the cache.
+    /// True once a statement that writes to `ev_key` was prepared. It may still be in the cache.
     #[inline]
     pub(crate) fn writes_keys(&self) -> bool {
         self.seen.writes_keys.load(Ordering::Relaxed)

@@ -14,7 +14,8 @@ use super::SqlError;
 /// SQL function that returns the rowid for the row with this index.
 pub(super) const ROWID_FUNCTION: &CStr = c"quire_rowid";
 
-/// Later random bytes of a statement differ in its replay. That is a conflict if the client saw them.
+/// Later random bytes of a statement differ in its replay. That is a conflict if the client saw
+/// them.
 const RANDOM_BYTES_MAX: usize = 64 << 10;
 
 /// The time that a statement gets in a replay.
@@ -45,7 +46,8 @@ impl Inputs {
         Inputs { first_rowid, ..Inputs::default() }
     }
 
-    /// Runs a statement, or the next slice of it. It gets the inputs that are known, and adds others.
+    /// Runs a statement, or the next slice of it. It gets the inputs that are known, and adds
+    /// others.
     pub(super) fn supply<T>(&mut self, work: impl FnOnce() -> T) -> T {
         struct Lent<'a>(&'a mut Inputs);
         impl Drop for Lent<'_> {
@@ -152,8 +154,8 @@ unsafe extern "C" fn randomblob(
     _: c_int,
     arguments: *mut *mut ffi::sqlite3_value,
 ) {
-    // SAFETY: SQLite passes a valid context and one argument. The blob has `len` bytes from SQLite's
-    // allocator, which charges them to the client. SQLite frees them.
+    // SAFETY: SQLite passes a valid context and one argument. The blob has `len` bytes from
+    // SQLite's allocator, which charges them to the client. SQLite frees them.
     unsafe {
         let db = ffi::sqlite3_context_db_handle(context);
         let len = c_int::try_from(ffi::sqlite3_value_int64(*arguments).max(1)).ok();

@@ -23,8 +23,8 @@ pub(crate) fn put_value(out: &mut Vec<u8>, value: ValueRef<'_>) {
     }
 }
 
-/// Like [`put_value`], for a client that may write the value back, and so must know its type. A text
-/// that is not UTF-8 also has `"type":"text"`. A text or blob above `bytes_max` is
+/// Like [`put_value`], for a client that may write the value back, and so must know its type. A
+/// text that is not UTF-8 also has `"type":"text"`. A text or blob above `bytes_max` is
 /// `{"omitted":BYTES,"start":VALUE}`, which no route takes as a parameter.
 pub(crate) fn put_excerpt(out: &mut Vec<u8>, value: ValueRef<'_>, bytes_max: usize) {
     let value = value.stored();

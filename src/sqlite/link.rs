@@ -75,17 +75,18 @@ pub struct Link {
     is_private: AtomicBool,
     /// Set while a connection of the head runs a query outside of a transaction.
     reads_applied: AtomicBool,
-    /// Set while the file takes its snapshot from the notes, and leaves it there.
+    /// Set while the file takes its snapshot from `LinkNotes::moved`, and leaves it there. So a
+    /// replay can return to the snapshot of a transaction that it has rolled back.
     moves_snapshot: AtomicBool,
     transaction_bytes_max: u64,
     /// Set when a transaction has passed that limit, until its error is made.
     is_too_large: AtomicBool,
     notes: Mutex<LinkNotes>,
-    /// Copy of the epoch of `notes.held`, or 0. Each statement checks this copy without a lock.
+    /// Copy of the epoch of `LinkNotes::held`, or 0. Each statement checks this copy without a lock.
     held_epoch: AtomicU64,
     /// Set while the connection's transaction holds a version.
     holds: AtomicBool,
-    /// Set while the notes contain an error.
+    /// Set while `LinkNotes::error` has an error.
     failed: AtomicBool,
     /// Set when the running statement has committed and published a new version.
     committed: AtomicBool,
@@ -201,21 +202,22 @@ impl Link {
         done
     }
 
-    /// Swaps the file's snapshot with that of the two functions above, while one of them runs.
+    /// While [`Link::taking_snapshot`] or [`Link::beginning_on`] runs, swaps the file's snapshot
+    /// with the one that they move.
     #[inline]
     pub(super) fn move_snapshot(&self, of_file: Option<Snapshot>) -> Option<Snapshot> {
         let moves = self.moves_snapshot.load(Ordering::Relaxed);
         moves.then(|| std::mem::replace(&mut self.notes.lock().moved, of_file)).flatten()
     }
 
-    /// Notes that a transaction began on this snapshot.
+    /// Records that a transaction began on this snapshot.
     pub(crate) fn note_seen(&self, snapshot: &Snapshot) {
         let seen = Seen { version: snapshot.point().version, epoch: snapshot.epoch() };
         self.hold(&mut self.notes.lock(), seen);
     }
 
-    /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its cached
-    /// schema alone, with an error, a plan or a description, and then takes no snapshot.
+    /// Counts the version that `sql` is about to begin on as read. SQLite can answer from its
+    /// cached schema alone, with an error, a plan or a description, and then takes no snapshot.
     #[inline]
     pub(super) fn read_schema_for(&self, sql: SqlText<'_>) {
         // A snapshot was recorded when it was taken, and a reader has only applied versions.
@@ -253,7 +255,7 @@ impl Link {
         self.held_epoch.store(seen.epoch, Ordering::Relaxed);
     }
 
-    /// Notes that the connection's transaction has ended.
+    /// Records that the connection's transaction has ended.
     pub(crate) fn transaction_ended(&self) {
         self.holds.store(false, Ordering::Relaxed);
     }
@@ -268,15 +270,15 @@ impl Link {
         schema_cookie(&self.take_snapshot()?)
     }
 
-    /// True if this connection of the head reads the applied version, with the schema `cookie`, while
-    /// the head may have another schema.
+    /// True if this connection of the head reads the applied version, with the schema `cookie`,
+    /// while the head may have another schema.
     pub(super) fn has_schema_beyond(&self, cookie: i64) -> bool {
         let of_head = || self.store.snapshot_head().and_then(|head| schema_cookie(&head));
         self.view == View::Head && !self.reads_head() && of_head().ok() != Some(cookie)
     }
 
     /// True when the open transaction no longer reads the newest version. It can commit a write
-    /// only after a replay has moved it to head. This is unrelated to overtaken rowids.
+    /// only after a replay has moved it to head.
     pub(crate) fn is_overtaken(&self) -> bool {
         self.holds_version() && self.held() != Some(self.newest())
     }

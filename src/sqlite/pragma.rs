@@ -91,8 +91,8 @@ pub(crate) const FOREIGN_KEYS: &str = "foreign_keys";
 pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
 pub(crate) const SECURE_DELETE: &str = "secure_delete";
 
-/// Boolean PRAGMAs that each session may set for itself, with their value on a new connection.
-/// The order must stay, because Hrana's batons carry [`Setting::bit`].
+/// Boolean PRAGMAs that each session may set for itself, with their value on a new connection. The
+/// order must stay, because Hrana's batons (the tokens of streams) carry [`Setting::bit`].
 const SESSION: &[(&str, bool)] = &[
     ("case_sensitive_like", false),
     (DEFER_FOREIGN_KEYS, false),

@@ -2,7 +2,7 @@
 //!
 //! The hook must not use its connection, so it cannot know the names of columns. It only writes a
 //! *record* for each row: the table's name, and the rowid and the values before and after. The
-//! fields are JSON, except for the name. [`super::connection`] makes changes of the records.
+//! fields are JSON, except for the name. [`super::connection`] turns the records into changes.
 //!
 //! *Invariant*: if a row could not be collected, [`Collector::take`] fails.
 #![allow(unsafe_code)]

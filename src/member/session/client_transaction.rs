@@ -59,8 +59,9 @@ impl FailedCommit {
                 self.seems_open = true;
                 Err(Failure::TransactionEnded(self.message()))
             }
-            // The client may take the savepoint for a part of its transaction, and its RELEASE for
-            // no commit. After a write of its own, it has left that transaction behind.
+            // The client may believe that the savepoint is inside its lost transaction, and not
+            // know that its RELEASE would commit. A client that has written since has given that
+            // transaction up.
             Some(Control::Savepoint) if !self.has_written => Err(needs_rollback(&self.message())),
             _ if self.seems_open => Err(needs_rollback(&self.message())),
             _ => {
@@ -130,7 +131,7 @@ impl ClientTransaction {
                 Err(SqlError::new(ffi::SQLITE_ERROR, &text).into())
             }
             ClientTransaction::Ended { .. } | ClientTransaction::CommitFailed(_) => Ok(false),
-            // After a COMMIT in doubt, SQLite refuses it.
+            // After a COMMIT with an unknown outcome, SQLite refuses it.
             _ => Ok(true),
         }
     }
@@ -185,7 +186,7 @@ impl ClientTransaction {
         *self = FailedCommit::because(why);
     }
 
-    /// Notes that the node ends the open transaction, if there is one.
+    /// Records that the node ends the open transaction, if there is one.
     pub(crate) fn end(&mut self, why: &str) {
         if let ClientTransaction::Open { savepoint } = self {
             *self = ClientTransaction::Ended { savepoint: savepoint.take(), why: why.to_owned() };
@@ -234,8 +235,8 @@ fn commits(statement: SqlText<'_>, opener: Option<&str>) -> bool {
     }
 }
 
-/// What a request was to leave of the client's transaction. If the request fails, the client
-/// assumes the same.
+/// Whether a request was meant to end the client's transaction. The client assumes that end even if
+/// the request fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ending {
     /// The client may have a transaction afterwards.
@@ -311,7 +312,7 @@ impl Session {
         self.client_transaction = ClientTransaction::Ended { savepoint: None, why: why.to_owned() };
     }
 
-    /// Rolls SQLite's transaction back, and releases the slot. The caller notes in
+    /// Rolls SQLite's transaction back, and releases the slot. The caller records in
     /// [`ClientTransaction`] why the transaction has ended.
     pub(super) fn roll_back(&mut self) {
         if !self.in_transaction() {

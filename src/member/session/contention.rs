@@ -116,7 +116,7 @@ impl Contention {
         self.outlook.may_commit()
     }
 
-    /// Removes a statement that is about to run from the outlook.
+    /// Removes a statement that is about to run from the lookahead.
     #[inline]
     pub(super) fn note_statement(&mut self, verb: Verb) {
         match verb {
@@ -148,7 +148,7 @@ impl Contention {
         self.fallback.is_some()
     }
 
-    /// Notes that the statement `begin` has begun a transaction that holds the slot. Returns the
+    /// Records that the statement `begin` has begun a transaction that holds the slot. Returns the
     /// reason, if the transaction would otherwise have been concurrent.
     pub(super) fn begin_with_slot(
         &mut self,
@@ -235,13 +235,13 @@ impl Contention {
         }
     }
 
-    /// Notes that the replay of a concurrent transaction has ended in a conflict.
+    /// Counts a replay of a concurrent transaction that has ended in a conflict.
     pub(super) fn note_conflict(&mut self) {
         self.conflicts = self.conflicts.saturating_add(1);
         self.must_retry_with_slot = self.conflicts >= CONFLICTS_MAX;
     }
 
-    /// Notes that a transaction is at head and holds the slot. That ends a row of conflicts.
+    /// Ends a row of conflicts, because a transaction is at head and holds the slot.
     pub(super) fn note_progress(&mut self) {
         self.conflicts = 0;
     }

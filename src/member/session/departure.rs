@@ -31,7 +31,8 @@ impl Session {
             let gone = || Failure::Departed(self.database.departure().unwrap_or_else(unknown));
             self.database = self.member.find_database(name).ok_or_else(gone)?;
         }
-        // The name may have got a database since `leave_old_epoch` looked.
+        // `leave_old_epoch` reports lost state only if the name has a database, which it may have
+        // got since.
         if self.state_lost { Err(Failure::NotLeader) } else { Ok(()) }
     }
 

@@ -31,7 +31,7 @@ impl Versions {
     }
 }
 
-/// The reads for which the read level is checked.
+/// The reads that the last check of the read level covers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Checked {
     #[default]
@@ -87,7 +87,7 @@ impl Dependencies {
         self.has_committed
     }
 
-    /// Notes that the next statement may take a new snapshot.
+    /// Forgets the check of the last snapshot, because the next statement may take a new one.
     pub(super) fn leave_snapshot(&mut self) {
         if self.checked == Checked::Snapshot && !planted(Bug::LevelOutlived) {
             self.checked = Checked::Nothing;
@@ -132,7 +132,8 @@ impl Dependencies {
             Ok(()) => self.wait_for_reads(member, store, level).await,
             Err(failure) => Err(failure),
         };
-        // Not before: if this future is dropped, the next answer must wait for them.
+        // The reads are cleared only now: if this future is dropped, the next answer must wait for
+        // them.
         self.reads.clear();
         waited
     }
@@ -216,8 +217,8 @@ mod tests {
         dependencies.reads.iter().map(parts).collect()
     }
 
-    /// A later statement may read the applied version, or one of the next epoch. Neither may replace
-    /// what an earlier statement has read.
+    /// A later statement may read the applied version, or one of the next epoch. Neither may
+    /// replace what an earlier statement has read.
     #[test]
     fn the_last_version_of_each_epoch_stays() {
         let mut dependencies = Dependencies::default();

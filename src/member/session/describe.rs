@@ -43,7 +43,7 @@ impl Session {
         Ok((described, sink.expect("the draft returns the sink")))
     }
 
-    /// A description tells of the schema, so it must be as fresh as a row.
+    /// A description reveals the schema, so it must be as fresh as a row.
     async fn draft_description<S: RowSink + Send + 'static>(
         &mut self,
         statement: Arc<str>,
@@ -142,7 +142,8 @@ impl Session {
         if work.route != Route::Reader {
             return Ok(work.route == Route::Slot || begins_writing(work.statement()));
         }
-        // Preparing a lone query here would make its answer wait for the head's schema.
+        // Preparing a query here would count as a read of the head's schema. Outside of a
+        // transaction, its answer would then wait for the commits of others.
         let is_read_only = work.statement().is_read_only();
         if is_read_only && work.verb != Verb::Explain && work.request.is_none() {
             return Ok(false);

@@ -6,8 +6,8 @@
 //! A protocol that has a whole transaction can *hold* its answers. It then gets them at once, keeps
 //! them from its client, and waits only once, when the write slot is free again.
 //!
-//! *Invariant*: an answer is delivered only when all that it depends on is applied and fresh. A held
-//! one is released only then.
+//! *Invariant*: an answer is delivered only when all that it depends on is applied and fresh. A
+//! held one is released only then.
 
 use quire_base::Fate;
 use quire_base::planted::{Bug, planted};
@@ -74,7 +74,7 @@ impl Session {
 
         let result = draft.map(|Draft(answer)| answer).map_err(|Draft(failure)| failure);
         if result.is_err() {
-            // An error can come from any step, and tells of the data like a row does.
+            // An error can come from any step, and can reveal data just as a row does.
             self.depend_on_own();
         }
 
@@ -98,7 +98,7 @@ impl Session {
             (_, Err(failure)) | (Err(failure), Ok(())) => failure,
         };
         let failure = match failure {
-            // This one says that nothing was executed.
+            // `NotLeader` would tell the client that nothing was executed.
             Failure::NotLeader if has_committed => Failure::LeadershipLost,
             other => other,
         };
@@ -149,7 +149,8 @@ impl Session {
         self.dependencies.check_level(&self.member, self.level).await
     }
 
-    /// A failed wait ends all that was built on its versions: the held answers, and the transaction.
+    /// A failed wait ends all that was built on its versions: the held answers, and the
+    /// transaction.
     async fn wait_for_dependencies(&mut self) -> Result<(), Failure> {
         let waited = self.dependencies.wait(&self.member, self.database.store(), self.level).await;
         if waited.is_err() {
@@ -163,7 +164,8 @@ impl Session {
         waited
     }
 
-    /// After a commit in doubt, the release must not say that nothing was executed.
+    /// After a commit with an unknown outcome, `release_answers` must not say that nothing was
+    /// executed.
     fn void_if_unknown(&mut self, failure: &Failure) {
         if self.answers != Answers::Sent && failure.fate() == Fate::OutcomeUnknown {
             self.answers = Answers::Void { is_outcome_unknown: true };

@@ -15,7 +15,7 @@ use super::exit::Drafted;
 use super::work::Work;
 use super::{Answer, Session};
 
-/// Whether the client has asked for foreign keys, or only has them because they start on.
+/// Whether the client has asked for foreign keys, or only has them because they are on by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum KeyChoice {
     #[default]
@@ -31,7 +31,7 @@ impl KeyChoice {
             (_, false) => KeyChoice::Off,
             // Tools end their work with an ON, whatever the setting was before.
             (KeyChoice::Off, true) => KeyChoice::None,
-            // SQLite ignores it there.
+            // SQLite ignores an ON in a transaction.
             (choice, true) if in_transaction => choice,
             (_, true) => KeyChoice::On,
         }
@@ -46,7 +46,7 @@ pub(super) struct ForeignKeyState {
     /// How an earlier session's OFF bears on the next statements.
     pub actions: Actions,
     choice: KeyChoice,
-    /// Set if a migration has announced that its next statement must fire the actions.
+    /// Set if a migration has announced that its next statement must fire the ON DELETE actions.
     is_next_chosen: bool,
 }
 
@@ -64,7 +64,7 @@ impl Session {
         self.foreign_keys.choice == KeyChoice::On
     }
 
-    /// Tells `work` what the client has chosen, and notes what `work` itself chooses.
+    /// Tells `work` what the client has chosen, and records what `work` itself chooses.
     #[inline]
     pub(super) fn follow_choice_of_keys<S>(&mut self, work: &mut Work<S>) {
         let is_announced = std::mem::take(&mut self.foreign_keys.is_next_chosen);

@@ -115,7 +115,7 @@ impl Session {
             read.as_ref().err(),
         );
         let Some(ran) = read? else {
-            self.reading = Some(Reading::Own);
+            self.reading = Some(Reading::Session);
             return Ok(Draft::new(Answer::More(sink)));
         };
         Ok(Draft::new(Answer::Done(ran, sink)))

@@ -175,8 +175,9 @@ impl Session {
         }
 
         let Some(connection) = self.own_connection() else { return };
-        // BEGIN and SAVEPOINT show nothing. If the transaction has a snapshot, its next statement
-        // depends on that. If not, what they have looked up is of no use to it.
+        // The answer to BEGIN or SAVEPOINT reveals no data, so it waits for no version. If the
+        // transaction has a snapshot, its next statement depends on that. If not, a version that
+        // BEGIN has read, as for its request id, does not matter to the transaction.
         let shows_nothing = error.is_none() && self.in_transaction() && sql.control().is_some();
         if !shows_nothing {
             self.depend_on_own();
@@ -213,7 +214,7 @@ impl Session {
         }
     }
 
-    /// Notes what the last statement has set on the own connection.
+    /// Copies to the session what the last statement has set on the own connection.
     pub(super) fn follow_settings(&mut self) {
         let Some(own) = &self.own else { return };
         self.has_client_state |= own.connection().has_client_state();
@@ -257,7 +258,7 @@ impl Session {
 
     /// Releases the slot and the connection after a request, if no transaction is open.
     pub(super) fn follow_transaction(&mut self, failed: bool) {
-        if matches!(self.reading, Some(Reading::Own)) {
+        if matches!(self.reading, Some(Reading::Session)) {
             // The next slice of the query needs the connection.
             return;
         }

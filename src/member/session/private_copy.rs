@@ -24,7 +24,7 @@ use quire_store::pages::Store;
 
 pub(crate) struct PrivateCopy {
     pub store: Arc<Store>,
-    /// The copy has its own view.
+    /// Their `view` is ignored: the copy has its own.
     pub options: ConnectionOptions,
     /// Room for the pages that a transaction changes. An update that needs more may still be good.
     pub room_bytes: u64,
@@ -179,8 +179,8 @@ fn ended() -> DatabaseError {
     DatabaseError::new(DatabaseErrorKind::Lost, "the private copy is gone")
 }
 
-/// An error of the copy's storage is transient: the real migration may not have it. But that has
-/// the same limits.
+/// An error of the copy's storage is transient: the real migration may not have it. An exceeded
+/// limit is not, because the real migration has the same limits.
 fn classify(error: SqlError) -> DatabaseError {
     use ffi::{SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR};
     let of_copy = [SQLITE_CORRUPT, SQLITE_FULL, SQLITE_INTERRUPT, SQLITE_IOERR];

@@ -63,7 +63,7 @@ impl Session {
             return self.answer_short(work, reader, ran);
         }
         let (query, cancel, sink) = work.into_query();
-        self.read_on(reader, Some(query), &cancel, sink).await.map(Attempt::Answer)
+        self.read_on(reader, Some(query), &cancel, sink).await.map(Attempt::Finished)
     }
 
     /// Runs the statement on this thread, which also serves sockets. Returns `None`, without any
@@ -95,6 +95,6 @@ impl Session {
         if ran.is_err() && notes.needs_own_connection {
             return Ok(Attempt::Elsewhere(Route::Own, work));
         }
-        Ok(Attempt::Answer(Draft::new(Answer::Done(ran?, work.sink))))
+        Ok(Attempt::Finished(Draft::new(Answer::Done(ran?, work.sink))))
     }
 }

@@ -5,25 +5,27 @@
 //!
 //! # The path of a concurrent transaction
 //!
-//! Read this file first, and then the others in the order of the steps. The folders are
-//! `member/session` and `sqlite/connection`.
+//! Read this file first, and then the others in the order of the steps. A *transcript* is the
+//! record of a transaction's statements and answers. A bare file name is in this folder, and
+//! `concurrent/` is `sqlite/connection/concurrent/`.
 //!
-//! 1. **BEGIN** runs without the slot. [`Session::begin_transcript`] asks `session/contention.rs`
+//! 1. **BEGIN** runs without the slot. [`Session::begin_transcript`] asks `contention.rs`
 //!    whether the transaction is concurrent.
 //! 2. **Recording.** The statements read the applied version, and write to pages that stay private
-//!    in SQLite's cache. `connection/transcript.rs` records each statement, and
-//!    `connection/answer_hash.rs` hashes its answer. Before each statement,
+//!    in SQLite's cache. `concurrent/transcript.rs` records each statement, and
+//!    `concurrent/answer_hash.rs` hashes its answer. Before each statement,
 //!    [`Session::follow_transcript`] checks that a replay could repeat it.
 //! 3. **Reserved rowids.** SQLite would give the same new rowid to all concurrent transactions. So
-//!    `connection/numbering.rs` rewrites an INSERT to use numbers from `sqlite/rowids.rs`.
+//!    `concurrent/numbering.rs` rewrites an INSERT to use numbers from
+//!    `sqlite/concurrent/rowids.rs`.
 //! 4. **COMMIT** ends the recording. Before it runs, [`Session::validate`] takes the slot.
-//! 5. **Replay.** `connection/replay.rs` throws the private pages away, runs the statements again
+//! 5. **Replay.** `concurrent/replay.rs` throws the private pages away, runs the statements again
 //!    at head, and compares the answers. If a higher rowid was committed meanwhile,
-//!    `connection/order.rs` decides whether that matters. If all is well, the transaction is now an
-//!    ordinary holder of the slot, and `session/own.rs` runs its COMMIT. The client gets its answer
-//!    only once that commit is applied: see `session/exit.rs`.
+//!    `concurrent/order.rs` decides whether that matters. If all is well, the transaction is now an
+//!    ordinary holder of the slot, and `own.rs` runs its COMMIT. The client gets its answer
+//!    only once that commit is applied: see `exit.rs`.
 //! 6. **Conflict.** Otherwise [`Session::validate`] rolls back, and the client gets an error in
-//!    place of the COMMIT. `session/client_transaction.rs` refuses a repeated COMMIT. After two
+//!    place of the COMMIT. `client_transaction.rs` refuses a repeated COMMIT. After two
 //!    conflicts in a row, the session's next BEGIN takes the slot.
 //!
 //! A plain transaction records only its reads. If SQLite refuses its first write because others
@@ -96,7 +98,7 @@ impl Session {
         own.connection().begin_transcript(is_concurrent, self.account.hold_nothing());
     }
 
-    /// Notes that a transaction which was to be concurrent writes with the slot.
+    /// Counts a transaction which was to be concurrent, but writes with the slot.
     fn fall_back(&self, reason: Fallback) {
         series(&self.member.metrics().slot_fallbacks, &[("reason", reason.label())]).inc();
 

@@ -1,4 +1,4 @@
-//! Choice of the connection for a statement, from its first words. The session corrects this choice
+//! Choice of the connection for a statement, from its first word. The session corrects this choice
 //! if SQLite finds that the statement needs another connection.
 //!
 //! *Invariant*: the functions are pure.

@@ -38,8 +38,9 @@ impl Session {
         if opens && self.counted.is_none() && may_wait {
             self.counted = Some(self.member.enter_transaction().await);
         }
-        // BEGIN shows nothing, and so needs no check. But a client repeats a failed BEGIN on the next
-        // leader, whereas a failed first statement costs it the transaction.
+        // BEGIN reveals no data, and so needs no check of the read level. But a client repeats a
+        // failed BEGIN on the next leader, whereas a failed first statement costs it the
+        // transaction.
         if opens && self.member.core().is_quorum_late() {
             self.dependencies.check_level(&self.member, self.level).await?;
         }

@@ -22,8 +22,8 @@ use super::route::{Route, route_of};
 /// most this many bytes.
 const SMALL_BYTES_MAX: usize = 64 << 10;
 
-/// Returns [`sql::fingerprint`]. Programs repeat their statements, and a plain hash is much
-/// cheaper.
+/// Returns the *shape* of a statement: its [`sql::fingerprint`], which ignores literals. It is
+/// cached by a plain hash of the text, because programs repeat their statements.
 pub(crate) fn shape_of(sql: &str) -> u64 {
     thread_local! {
         static RECENT: [Cell<(u64, u64)>; 256] = const { [const { Cell::new((0, 0)) }; 256] };
@@ -220,7 +220,7 @@ impl<S: RowSink> Work<S> {
         connection.execute(invocation, budget, &self.cancel, &mut self.sink)
     }
 
-    /// True if foreign keys are uncertain, or the work drops a table.
+    /// True if the client may wrongly believe that foreign keys are off, or the work drops a table.
     fn needs_key_rules(&self) -> bool {
         let drops = |verb: Verb, sql: &str| verb == Verb::Other && dropped_table(sql).is_some();
         self.keys.actions == Actions::Refused
@@ -235,7 +235,7 @@ impl<S: RowSink> Work<S> {
 }
 
 impl Done {
-    /// Takes from `connection` what it has noted about the statement that has just ended.
+    /// Takes from `connection` what it has recorded about the statement that has just ended.
     fn collect(
         connection: &Connection,
         result: Result<Ran, SqlError>,

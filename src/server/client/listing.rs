@@ -1,7 +1,8 @@
 //! Leaves the tables of request ids out of a client's list of tables.
 //!
-//! Drivers and followers give ids to the writes of programs that know nothing of them. Their tools
-//! drop, empty or compare all tables that they find, and would fail on the node's tables.
+//! Drivers and followers add request ids to the writes of programs that know nothing of such ids.
+//! The tools of those programs drop, empty or compare all tables that they find, and would fail on
+//! the node's tables.
 //!
 //! *Invariant*: a query keeps its columns. It stays as it is if it could notice the change.
 
@@ -122,6 +123,7 @@ fn filtered(sql: &str) -> Option<String> {
         return None;
     }
 
+    // Find the lists that the query reads. Give up at anything that could notice a filter.
     let mut is_read = [false; LISTS.len()];
     let mut has_arguments = [false; LISTS.len()];
     let mut needs_rowid = false;
@@ -149,6 +151,7 @@ fn filtered(sql: &str) -> Option<String> {
         return None;
     }
 
+    // A common table expression with the name of a list hides the list itself.
     let columns = if needs_rowid { "rowid AS rowid, *" } else { "*" };
     let filter = |(list, column): &(&str, &str)| {
         let is_shown = is_shown(column, sql);

@@ -2,7 +2,7 @@
 //! [`ClientSession`] runs its SQL within its role and its limits. `memory` charges requests and
 //! results, `records` lists the sessions for operators, and `timing` measures statements.
 //! `statistics` has the totals of each statement. `listing` leaves the tables of request ids out of
-//! lists of tables. `lone` has the rules for a session that ends with its request.
+//! lists of tables. `one_shot` has the rules for a session that ends with its request.
 //!
 //! *Invariant*: a protocol runs SQL only through a [`ClientSession`].
 

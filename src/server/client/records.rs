@@ -1,10 +1,10 @@
 //! List of the clients' sessions for operators. An operator can also end a session.
 //!
 //! Each connection writes to its own [`SessionRecord`], which [`SessionRecords`] finds by number.
-//! An operator's request to end a session is noted in the record. The connection's own task
-//! then cancels the running statement, if there is one. Between two requests, the task tells the
-//! operator what has ended: the statement, the transaction or the connection.
-//! An HTTP request that counts as a client has a record too, such as a consumer of changes.
+//! An operator's request to end a session is stored in the record. The connection's own task then
+//! cancels the running statement, if there is one. Between two requests, the task tells the
+//! operator what has ended: the statement, the transaction or the connection. An HTTP request that
+//! counts as a client has a record too, such as a consumer of changes.
 //!
 //! *Invariant*: a statement locks only the record of its own connection. So statements of different
 //! connections never wait for each other in this module.
@@ -190,7 +190,7 @@ impl SessionRecords {
     }
 }
 
-/// Notes in `sessions` how long each session has held `slot` or waited for it. `sessions` must be
+/// Adds to `sessions` how long each session has held `slot` or waited for it. `sessions` must be
 /// sorted by number.
 fn note_slot(slot: &SlotUse, now: Duration, sessions: &mut [SessionInfo]) {
     fn find(sessions: &mut [SessionInfo], number: u64) -> Option<&mut SessionInfo> {
@@ -234,7 +234,7 @@ impl SessionRecord {
         (state.is_running, state.since) = (true, now);
     }
 
-    /// Notes that the statement, if any, has ended. `in_transaction`: a transaction is open now.
+    /// Records that the statement, if any, has ended. `in_transaction`: a transaction is open now.
     pub fn finish(&self, in_transaction: bool) {
         let mut state = self.state.lock();
         let began = state.since;
@@ -248,7 +248,7 @@ impl SessionRecord {
         state.is_exempt &= in_transaction;
     }
 
-    /// Notes how long a request of the dqlite protocol took until its first answer.
+    /// Records how long a request of the dqlite protocol took until its first answer.
     pub(crate) fn note_request(&self, took: Duration) {
         self.all.timing.note_request(took);
     }
@@ -285,7 +285,8 @@ impl SessionRecord {
         work.await
     }
 
-    /// Reports what has ended. After [`Ended::Connection`], the caller must close the connection.
+    /// Tells the waiting operators what has ended. After [`Ended::Connection`], the caller must
+    /// close the connection.
     pub(crate) fn tell_operators(&self, has_rolled_back: bool, interrupted: bool) -> Ended {
         let ended = match (has_rolled_back, interrupted) {
             (true, _) => Ended::Transaction,

@@ -120,6 +120,8 @@ impl ClientSession {
             Replica::Any => member.leading_term().ok(),
             Replica::ReadOnly => None,
         };
+
+        // Only the leader creates a missing database, and only for a client with that role.
         let is_new = creates && member.catalog().by_name(name).is_none();
         let creation = is_new.then(|| Operation::create_database(name.as_str()));
         let database = if term.is_none() {
@@ -132,6 +134,8 @@ impl ClientSession {
             member.open_existing(name).await?
         };
         record.note_database(name.as_str());
+
+        // The session begins with the lowest permission. `check_role` sets the client's.
         let account = record.account().clone();
         let mut session = Session::with(member.clone(), database, Permission::Read, account);
         session.set_number(record.number());
@@ -176,8 +180,8 @@ impl ClientSession {
         Ok(())
     }
 
-    /// Between transactions a session follows its name to a restored database, which may have
-    /// another schema. So a gate that has closed holds connected clients back too.
+    /// After a restore, a session's next transaction runs in the restored database, which may have
+    /// another schema. So a schema gate that has closed holds connected clients back too.
     fn check_gate(&self) -> Result<(), ClientError> {
         if self.client.context.schema.is_none() || self.in_transaction() {
             return Ok(());
@@ -197,7 +201,7 @@ impl ClientSession {
         }
     }
 
-    /// Continues with the proof that `client` has shown since.
+    /// Continues as the caller that `client` has become, for example by a new token.
     pub(crate) fn authenticate(&mut self, client: &Client) {
         (self.client.caller, self.rules) = (client.caller.clone(), None);
     }
@@ -328,7 +332,7 @@ impl ClientSession {
         described.map_err(|failure| self.log_if_denied(sql, failure))
     }
 
-    /// Notes for operators and metrics that the statement, if any, has its whole answer.
+    /// Records for operators and metrics that the statement, if any, has its whole answer.
     pub(crate) fn finish(&self) {
         self.record.finish(self.in_transaction());
     }
@@ -369,7 +373,7 @@ impl ClientSession {
         ran.map_err(|failure| self.log_if_denied(sql, failure))
     }
 
-    /// Gives a client without a level of its own that of the database, as it is now.
+    /// If the client has named no read level, applies the database's present one.
     fn follow_level_of_database(&mut self) {
         if !self.has_own_level {
             // If the setting cannot be read, the default is the safe level.

@@ -68,7 +68,7 @@ impl Sample {
 struct Table {
     /// By the hash of the text without its values.
     totals: BTreeMap<Key, Totals>,
-    /// That key for each known [shape](shape_of), which is much cheaper to compute.
+    /// The key of `totals` for each known [shape](shape_of). A shape is much cheaper to compute.
     by_shape: BTreeMap<Key, Key>,
 }
 
@@ -120,7 +120,7 @@ impl Statistics {
         let key_of = |text: &str| (shape.0, xxh3_64(text.to_ascii_lowercase().as_bytes()));
         let own_key = key_of(text);
         let mut table = self.table.lock();
-        // A COMMIT that ends in a conflict was understood, too.
+        // Only a text that SQLite has accepted is kept. That includes a COMMIT with a conflict.
         let is_understood = !sample.has_failed || sample.usage.has_conflicted && text == "COMMIT";
         let (key, text) = if is_understood || table.totals.contains_key(&own_key) {
             if table.by_shape.len() >= SHAPES_MAX {

@@ -87,7 +87,8 @@ pub(crate) enum Rowid {
 pub(crate) struct Roots {
     /// By the root page of the table or of one of its indexes.
     tables: BTreeMap<i64, TableId>,
-    /// The code of a virtual table may read any other table. With a vector index, `vector_top_k` does.
+    /// The code of a virtual table may read any other table. With a vector index, `vector_top_k`
+    /// does.
     has_virtual_table: bool,
 }
 
@@ -189,7 +190,8 @@ impl Footprint {
             // EXISTS and IN learn of a row without reading any of its columns.
             reads_other_rows |= !cursor.may_write && is_probe(instruction, next);
             match instruction.opcode.as_str() {
-                // The leader reserves no rowid for a trigger's row, so that row goes behind the last.
+                // The leader reserves no rowid for a trigger's row, so that row goes behind the
+                // last.
                 "NewRowid" if kind == Program::Trigger => {
                     self.scanned.insert(table);
                 }

@@ -135,6 +135,7 @@ impl Insert<'_> {
         let number = |row: usize| format!("{}({row})", ROWID_FUNCTION.to_string_lossy());
         let before = |at: usize, text: String| (at..at, text);
 
+        // `keys` has the indexes of the listed columns that name the rowid.
         match (&self.source, &keys[..]) {
             (Source::Defaults(end), _) if self.columns.is_none() => self
                 .edited([(self.source_at..*end, format!(" ({rowid}) VALUES ({})", number(0)))], 1),
@@ -142,6 +143,7 @@ impl Insert<'_> {
             (Source::Values(rows), _) if rows.iter().any(|row| row.len() != names.len()) => {
                 Rewrite::Needless
             }
+            // No column names the rowid: add one, with a value in each row.
             (Source::Values(rows), []) => {
                 let columns = match self.columns.as_ref().and_then(|listed| listed.last()) {
                     Some(last) => before(last.end, format!(", {rowid}")),
@@ -154,6 +156,7 @@ impl Insert<'_> {
                 let values = ends.map(|(row, last)| before(last.end, format!(", {}", number(row))));
                 self.edited([columns].into_iter().chain(values), rows.len())
             }
+            // One column names it: fill it in, if it is NULL in all rows.
             (Source::Values(rows), [key]) => {
                 let parameters = sql::parameter_list(self.sql);
                 let keys = rows.iter().map(|row| row[*key].clone());
@@ -189,8 +192,8 @@ impl Insert<'_> {
     }
 }
 
-/// True for NULL, and for a parameter that is NULL or missing. `parameters` are sorted by their place
-/// in the text, of which `value` is a slice.
+/// True for NULL, and for a parameter that is NULL or missing. `parameters` are sorted by their
+/// position in the text, of which `value` is a slice.
 fn is_null(value: &str, parameters: &[(&str, usize)], params: &[Value]) -> bool {
     let by_place = parameters.binary_search_by_key(&value.as_ptr(), |(name, _)| name.as_ptr());
     let found = match by_place {

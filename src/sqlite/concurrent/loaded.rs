@@ -1,7 +1,8 @@
 //! The pages that SQLite has loaded since it last emptied its cache, in their order.
 //!
-//! The VFS does not see which cached pages a query uses. But the query can have used only those that
-//! were loaded by its end. If none of them has changed, a replay of the query has nothing to find.
+//! The VFS does not see which cached pages a query uses. But the query can have used only those
+//! that were loaded by its end. If none of them has changed, a replay of the query has nothing to
+//! find.
 //!
 //! *Invariant*: while the list is known, it has each stored page that is in SQLite's cache.
 

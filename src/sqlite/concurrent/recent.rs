@@ -1,11 +1,11 @@
 //! How the holders of the write slot have recently used a database's tables and rows.
 //!
 //! A concurrent transaction is *overtaken* if a higher rowid was committed before its own. Its rows
-//! then seem older than rows that were committed earlier. So they do if it keeps an early time. This
-//! record tells if that can matter.
+//! then seem older than rows that were committed earlier. The same holds if it keeps a time that it
+//! has read before their commit. This record tells if that can matter.
 //!
-//! Each use is noted with the version that its transaction would make. Uses that were rolled back
-//! stay in the record.
+//! Each use is recorded with the version that its transaction would make. Uses that were rolled
+//! back stay in the record.
 //!
 //! *Invariant*: the record may show a use that never was, but a use that it lacks is no later than
 //! `unknown_until`.
@@ -35,7 +35,8 @@ pub(crate) struct RecentUse {
     pub keys: KeyUse,
     /// The writers that may have read the clock.
     clock: Uses,
-    /// The table and the version of the last statement, if it is an addition without a row so far.
+    /// The table and the version of the last statement, if it is an addition (`SET n = n + 1`) that
+    /// has changed no row so far.
     unmatched_addition: Option<(TableId, u64)>,
 }
 
@@ -83,7 +84,8 @@ impl Uses {
 
 impl RecentUse {
     pub(crate) fn note_statement(&mut self, footprint: &Footprint, params: &[Value], version: u64) {
-        // An addition that has found no row may have missed one that an overtaken transaction inserts.
+        // An addition that has found no row may have missed one that an overtaken transaction
+        // inserts.
         if let Some((table, version)) = self.unmatched_addition {
             self.table(table, version).scanned = version;
         }
@@ -115,7 +117,7 @@ impl RecentUse {
         }
     }
 
-    /// Notes that a row was read or overwritten.
+    /// Records that a row was read or overwritten.
     pub(super) fn note_read(&mut self, table: TableId, rowid: i64, version: u64) {
         self.note_row(table, rowid, version, |row| &mut row.reads);
     }
@@ -127,7 +129,7 @@ impl RecentUse {
         self.note_row(table, rowid, version, |row| &mut row.writes);
     }
 
-    /// Notes that the transaction of this version may have used any table in any way.
+    /// Records that the transaction of this version may have used any table in any way.
     pub(super) fn note_unknown(&mut self, version: u64) {
         self.unknown_until = self.unknown_until.max(version);
     }
@@ -174,8 +176,8 @@ impl RecentUse {
     }
 
     /// Returns true if it can matter that this statement, of the transaction of `version`, comes
-    /// after the commits since its `snapshot`. The record must have its own statements, too. The caller
-    /// must also test the [pairs](KeyUse::pairs) of keyed queries.
+    /// after the commits since its `snapshot`. The record must have its own statements, too. The
+    /// caller must also test the [pairs](KeyUse::pairs) of keyed queries.
     pub(crate) fn order_matters(
         &self,
         footprint: &Footprint,

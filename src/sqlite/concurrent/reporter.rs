@@ -66,7 +66,8 @@ impl Reporter {
         self.link.store().head().version + 1
     }
 
-    /// Notes a statement of the open transaction. `None` if its footprint is not known.
+    /// Reports a statement of the open transaction. `None` if it is not known how it uses the
+    /// tables.
     pub(crate) fn note_statement(&self, footprint: Option<&Footprint>, params: &[Value]) {
         let period =
             footprint.map(|it| self.rowids.note_statement(it, params, self.next_version()));

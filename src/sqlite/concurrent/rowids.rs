@@ -1,12 +1,13 @@
 //! New rowids for concurrent transactions. SQLite would give each of them the same one, the largest
-//! of its snapshot plus 1. So the leader counts for each table, and a transaction *reserves* numbers.
+//! of its snapshot plus 1. So the leader counts for each table, and a transaction *reserves*
+//! numbers.
 //!
-//! Other writers can still take such a number, or a higher one. A [`super::reporter`] notes their
+//! Other writers can still take such a number, or a higher one. A [`super::reporter`] records their
 //! work here. All of this exists only while a concurrent transaction is open, so an idle database
 //! has SQLite's own rowids.
 //!
-//! *Invariant*: no number is reserved twice. [`Reserved::claim`] fails for a number that a holder of
-//! the write slot has written since it was reserved.
+//! *Invariant*: no number is reserved twice. [`Reserved::claim`] fails for a number that a holder
+//! of the write slot has written since it was reserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -42,7 +43,8 @@ struct State {
     recent: RecentUse,
 }
 
-/// A time in which there always was a concurrent transaction. All is forgotten at its end.
+/// Numbers a span of time in which at least one concurrent transaction was always open. All is
+/// forgotten at its end.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Period(u64);
 
@@ -234,7 +236,8 @@ impl Rowids {
 }
 
 impl Reserved {
-    /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's, or 0.
+    /// Returns true if the holder of the slot may use the numbers. `sequence` is AUTOINCREMENT's,
+    /// or 0.
     pub(crate) fn claim(&mut self, sequence: i64) -> bool {
         // A replay can start over, on another thread or with the present time. Its first attempt
         // may have removed these numbers from `free`, but they are still ours.

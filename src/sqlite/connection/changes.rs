@@ -91,7 +91,7 @@ struct TableColumn {
     is_recorded: bool,
 }
 
-/// State of the table while one statement appends to it.
+/// State of `_quire_changes` while one statement appends to it.
 struct Appending {
     now: i64,
     seconds_kept: i64,
@@ -110,7 +110,7 @@ impl Recorder {
     }
 }
 
-/// True if a statement that writes may need a change.
+/// True if a statement that writes may have a change to record.
 fn may_need_change(sql: SqlText<'_>) -> bool {
     match sql.verb {
         Verb::Pragma => sql::pragma_argument(sql.text)
@@ -120,7 +120,7 @@ fn may_need_change(sql: SqlText<'_>) -> bool {
 }
 
 impl Connection {
-    /// Sets or removes the hook, before `sql` is prepared.
+    /// Sets or removes SQLite's preupdate hook, before `sql` is prepared.
     #[inline]
     pub(super) fn follow_recording(&self, sql: SqlText<'_>) -> Result<(), SqlError> {
         let recorder = &self.recorder;
@@ -303,7 +303,8 @@ impl Connection {
             let mut append = |before, after| {
                 self.append(&mut appending, &describe(table, before, after, &columns))
             };
-            // An update has no place for a rowid that the next key of the row will have.
+            // The JSON of an update has only the row's old key. If the new key needs another rowid,
+            // the change becomes a delete and an insert.
             let gets_rowid = !before.is_empty()
                 && !after.is_empty()
                 && needs_rowid(&after, &columns)
@@ -315,6 +316,7 @@ impl Connection {
                 append(&before, &after)
             }
         })?;
+
         for table in virtual_tables {
             let change = serde_json::json!({ "kind": "virtual", "table": table });
             self.append(&mut appending, change.to_string().as_bytes())?;
@@ -355,6 +357,8 @@ impl Connection {
         self.run_own_statement(INSERT, |it| it.execute(row)).map(drop)
     }
 
+    /// Deletes the oldest changes beyond the limits in `_quire_changes_kept`. The newest one stays,
+    /// because the next position is computed from it.
     fn forget_changes(&self, state: &Appending) -> Result<(), SqlError> {
         let is_old = |(position, at): &(i64, i64)| {
             *position < state.position

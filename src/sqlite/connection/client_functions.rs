@@ -1,8 +1,8 @@
-//! Functions that a client's program has defined for itself. The node cannot call them, and must not
-//! put its own function of that name in their place.
+//! Functions that a client's program has defined for itself. The node cannot call them, and must
+//! not put its own function of that name in their place.
 //!
-//! A client names each with `PRAGMA quire_client_function = 'NAME(ARGUMENTS)'`. A negative number of
-//! arguments stands for any.
+//! A client names each with `PRAGMA quire_client_function = 'NAME(ARGUMENTS)'`. A negative number
+//! of arguments stands for any.
 //!
 //! *Invariant*: no statement runs whose program calls such a function. That program includes the
 //! views, triggers, constraints, defaults and indexes that the statement uses.
@@ -41,7 +41,8 @@ impl Signature {
 }
 
 impl Connection {
-    /// If `sql` names a function of the client, notes that, and returns the text to prepare instead.
+    /// If `sql` names a function of the client, remembers that, and returns the text to prepare
+    /// instead.
     pub(super) fn note_client_function(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
         let pragma = Pragma::parse_exact(sql).filter(|it| it.is("quire_client_function"));
         let Some(signature) = pragma.and_then(|it| Signature::parse(it.argument?)) else {

@@ -1,5 +1,5 @@
-//! Leaves no copies of the keys in `ev_key`. An erasure overwrites a key in its row. But SQLite
-//! moves rows between pages, and keeps the old bytes unless `PRAGMA secure_delete` is on.
+//! Leaves no copies of the encryption keys in `ev_key`. An erasure overwrites a key in its row. But
+//! SQLite moves rows between pages, and keeps the old bytes unless `PRAGMA secure_delete` is on.
 //!
 //! That PRAGMA makes deltas larger, because zeros are changes too. So a connection turns it on only
 //! before its first statement that may move keys, and again after a client has set it.
@@ -15,7 +15,7 @@ use super::{Connection, SqlError, SqlText, Verb};
 const ANY_KEY: &str = "/* quire */ SELECT 1 FROM main.ev_key LIMIT 1";
 
 impl Connection {
-    /// Notes a client's `PRAGMA secure_delete`. Returns the text to prepare instead, if the
+    /// Handles a client's `PRAGMA secure_delete`. Returns the text to prepare instead, if the
     /// connection is shared and the client asks for the default.
     pub(super) fn follow_secure_delete(&self, sql: &str) -> Option<&'static str> {
         let setting = pragma::setting(sql).filter(|it| it.name() == pragma::SECURE_DELETE)?;

@@ -3,8 +3,9 @@
 //! Foreign keys start on in Quire, and off in SQLite. With foreign keys on, DROP TABLE fires the
 //! ON DELETE actions. So a migration that keeps all rows in SQLite would delete rows here.
 //!
-//! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While
-//! foreign keys are uncertain, no change by an action of a foreign key is kept.
+//! *Invariant*: [`Connection::keeping_children`] leaves the connection's setting as it was. While a
+//! client may wrongly believe that foreign keys are off, no change by an action of a foreign key is
+//! kept.
 
 use std::sync::Arc;
 
@@ -16,8 +17,8 @@ use super::{Connection, Ran, SqlError, SqlText, with_cause};
 use crate::sqlite::program::any_instruction;
 
 /// Finds the copy of the table `?1` that drizzle-kit, Alembic, GORM or knex makes in a rebuild.
-/// Alembic cuts the name after 50 characters. knex has a random number in place of the table's name.
-/// The last two rebuild only in a transaction, `?2`.
+/// Alembic cuts the name after 50 characters. knex has a random number in place of the table's
+/// name. The last two rebuild only in a transaction, `?2`.
 const FIND_COPY: &str = "SELECT 1 FROM main.sqlite_schema \
     WHERE type = 'table' AND name <> ?1 COLLATE NOCASE AND ( \
         name COLLATE NOCASE IN ('__new_' || ?1, substr('_alembic_tmp_' || ?1, 1, 50)) \
@@ -139,8 +140,8 @@ impl Connection {
         self.key_rules.replace(rules);
     }
 
-    /// Runs `run`, which prepares and steps `sql`. If that is a DROP TABLE, child rows are kept in a
-    /// known rebuild. Otherwise they go only if the caller has asked for foreign keys.
+    /// Runs `run`, which prepares and steps `sql`. If that is a DROP TABLE, child rows are kept in
+    /// a known rebuild. Otherwise they go only if the caller has asked for foreign keys.
     #[inline]
     pub(super) fn keeping_children<T>(
         &self,
@@ -171,7 +172,7 @@ impl Connection {
         }
     }
 
-    /// True if a migration tool has copied `table`, and will put the copy in its place.
+    /// True if a migration tool has copied `table`, and will replace it with the copy.
     fn is_rebuild(&self, table: &str, rules: &KeyRules) -> Result<bool, SqlError> {
         if let Actions::SkippedForCopy(new) = &rules.actions {
             let mut list = self.raw.prepare(OTHER_TABLES)?;
@@ -188,8 +189,8 @@ impl Connection {
                 && self.raw.prepare(FIND_COPY)?.exists((table, rules.in_transaction))?)
     }
 
-    /// Runs `step`, which steps the writing statement `sql`. While foreign keys are uncertain,
-    /// undoes the statement if an action of a foreign key may have changed a row.
+    /// Runs `step`, which steps the writing statement `sql`. With [`Actions::Refused`], undoes the
+    /// statement if an action of a foreign key may have changed a row.
     ///
     /// SQLite counts the rows that actions and triggers change, but does not tell the two apart. So
     /// a statement that has an action is also refused if only its triggers have changed rows.

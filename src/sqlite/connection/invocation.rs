@@ -1,4 +1,5 @@
-//! The one way to run a client's SQL: an [`Invocation`] says what runs, and [`Budget`] for how long.
+//! The one way to run a client's SQL: an [`Invocation`] says what runs, and [`Budget`] for how
+//! long.
 
 use quire_client::wire::code::INTERRUPTED;
 use rusqlite::ffi;

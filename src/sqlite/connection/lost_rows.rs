@@ -48,7 +48,7 @@ struct Loss {
     columns: Vec<(String, Option<usize>)>,
 }
 
-/// What ROLLBACK TO must not undo.
+/// The state of a [`Loss`] that ROLLBACK TO must not undo. So it is in memory, not in a table.
 #[derive(Clone, Copy, Default)]
 struct Progress {
     /// Set once a statement has read the table without its lost rows.
@@ -111,7 +111,7 @@ impl Loss {
 }
 
 impl Connection {
-    /// Runs `drop`, which drops `parent`, and notes the rows that its actions touch. Outside of a
+    /// Runs `drop`, which drops `parent`, and saves the rows that its actions touch. Outside of a
     /// transaction, fails and changes nothing if there is one.
     pub(super) fn noting_lost_rows<T>(
         &self,

@@ -12,10 +12,11 @@ pub(super) const NOTHING: &str = "PRAGMA synchronous = OFF";
 
 impl Connection {
     /// Switches foreign keys if `sql` is the gate's statement for that, and returns the text to
-    /// prepare instead. Outside a transaction, the guard refuses the statement as an unknown PRAGMA.
+    /// prepare instead. Outside a transaction, the guard refuses the statement as an unknown
+    /// PRAGMA.
     pub(super) fn switch_foreign_keys(&self, sql: &str) -> Result<Option<&'static str>, SqlError> {
         if sql == quire_schema::FIRE_ACTIONS {
-            // The session has noted it.
+            // The session has already acted on it: see `follow_choice_of_keys`.
             return Ok(Some(NOTHING));
         }
         let Some(on) = quire_schema::foreign_keys_switch(sql) else { return Ok(None) };

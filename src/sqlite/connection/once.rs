@@ -85,7 +85,7 @@ const OF_FOLLOWERS: Table = table!("_quire_attempts");
 /// Names of the tables of request ids.
 pub(crate) const ID_TABLES: [&str; 2] = [OF_CLIENTS.name, OF_FOLLOWERS.name];
 
-/// Size of rows that certainly fit into a stored result, with its head.
+/// Size of rows that certainly fit into a stored result, together with its header.
 const OPTIONAL_ROWS_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
 
 #[derive(Clone, Copy, Debug)]
@@ -135,7 +135,7 @@ struct Stopwatch {
 }
 
 impl RequestClock {
-    /// Notes that the rows of a database may have been written at any time until `now`.
+    /// Records that the rows of a database may have been written at any time until `now`.
     pub(crate) fn note_written(&self, database: DatabaseId, now: Duration) {
         self.0.lock().entry(database).or_default().seen = now;
     }

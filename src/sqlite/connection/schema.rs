@@ -40,7 +40,7 @@ impl Connection {
         if self.schema_version.swap(version, Ordering::Relaxed) != version || may_be_ahead {
             self.forget_schema()?;
         }
-        // A rewind just now would have hidden that.
+        // A rewind during the checks above could have hidden a schema that was never committed.
         self.check_valid()?;
 
         // Without a snapshot, the next statement may read a newer version, and must check again.

@@ -1,8 +1,8 @@
 //! Lets all connections of a database plan with the statistics of its last ANALYZE. SQLite loads
 //! them only with the schema, and a pooled connection may never load that again.
 //!
-//! The leader notes the commit in memory. A follower's connections get new statistics with the
-//! next change of the schema. A new leader opens new connections.
+//! The leader keeps the version of that ANALYZE in memory. A follower's connections get new
+//! statistics with the next change of the schema. A new leader opens new connections.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub(crate) struct Analyzed(Arc<AtomicU64>);
 #[derive(Default)]
 pub(super) struct Statistics {
     analyzed: Analyzed,
-    /// Its value when the connection last loaded them.
+    /// Value of `analyzed` when the connection last loaded the statistics.
     loaded: Cell<u64>,
     /// Set from a statement that may run ANALYZE until its transaction has ended.
     may_change: Cell<bool>,
@@ -76,7 +76,7 @@ impl Connection {
             Some(last) => analyzed.0.store(last.point.version, Ordering::Relaxed),
             None if !self.is_autocommit() => return,
             // `ANALYZE sqlite_schema` changes no page. It loads the statistics that were edited
-            // before. Without the write slot, another ANALYZE may have noted a later version.
+            // before. Without the write slot, another ANALYZE may have announced a later version.
             None if is_explicit.get() => {
                 analyzed.0.fetch_max(self.link.newest().version, Ordering::Relaxed);
             }

@@ -9,7 +9,7 @@ use super::schema::FORGET_SCHEMA;
 use super::{Connection, Counters, Ran, RowSink, SqlError, SqlText, Statement, Verb};
 
 impl Connection {
-    /// Steps a statement that writes to its end, and notes the counters, also if it fails.
+    /// Steps a statement that writes to its end, and records the counters, also if it fails.
     pub(super) fn step_writing(
         &self,
         sql: SqlText<'_>,

@@ -73,7 +73,8 @@ unsafe extern "C" fn connect(
     table: *mut *mut sqlite3_vtab,
     _: *mut *mut c_char,
 ) -> c_int {
-    // SAFETY: SQLite passes its connection, and a place for the table. `disconnect` frees the table.
+    // SAFETY: SQLite passes its connection, and an out-pointer for the table. `disconnect` frees
+    // the table.
     unsafe {
         let code = ffi::sqlite3_declare_vtab(db, DECLARATION.as_ptr());
         if code == ffi::SQLITE_OK {
@@ -138,7 +139,7 @@ unsafe extern "C" fn best_index(
 }
 
 unsafe extern "C" fn open(_: *mut sqlite3_vtab, cursor: *mut *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: SQLite passes a place for the cursor. `close` frees the cursor.
+    // SAFETY: SQLite passes an out-pointer for the cursor. `close` frees the cursor.
     unsafe { *cursor = Box::into_raw(Box::<Cursor>::default()).cast() };
     ffi::SQLITE_OK
 }
@@ -208,7 +209,7 @@ unsafe extern "C" fn column(
 }
 
 unsafe extern "C" fn rowid(cursor: *mut sqlite3_vtab_cursor, rowid: *mut i64) -> c_int {
-    // SAFETY: `open` made the cursor, and SQLite passes a place for the rowid.
+    // SAFETY: `open` made the cursor, and SQLite passes an out-pointer for the rowid.
     unsafe { *rowid = (*cursor.cast::<Cursor>()).rowid() };
     ffi::SQLITE_OK
 }

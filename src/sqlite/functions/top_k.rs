@@ -55,7 +55,8 @@ struct Table {
 }
 
 impl Table {
-    /// Returns the query for the index `name`. Its parameters are the vector and the number of rows.
+    /// Returns the query for the index `name`. Its parameters are the vector and the number of
+    /// rows.
     fn search_for(&self, name: &str) -> Result<String, SqlError> {
         let (schema, index) = name.split_once('.').unwrap_or(("main", name));
         let [schema_text, index_text] = [schema, index].map(|name| name.replace('\'', "''"));
@@ -224,7 +225,8 @@ unsafe extern "C" fn connect(
     table: *mut *mut sqlite3_vtab,
     _: *mut *mut c_char,
 ) -> c_int {
-    // SAFETY: SQLite passes its connection, and a place for the table. `disconnect` frees the table.
+    // SAFETY: SQLite passes its connection, and an out-pointer for the table. `disconnect` frees
+    // the table.
     unsafe {
         let code = ffi::sqlite3_declare_vtab(db, DECLARATION.as_ptr());
         if code == ffi::SQLITE_OK {
@@ -252,7 +254,8 @@ unsafe extern "C" fn best_index(_: *mut sqlite3_vtab, info: *mut ffi::sqlite3_in
                 && c_int::from(constraint.op) == ffi::SQLITE_INDEX_CONSTRAINT_EQ
         });
         let Some((at, constraint)) = argument else {
-            // SQLite also asks about each side of an OR alone. The default cost rules that plan out.
+            // SQLite also asks about each side of an OR alone. The default cost rules that plan
+            // out.
             return ffi::SQLITE_OK;
         };
         if constraint.usable == 0 {
@@ -269,7 +272,7 @@ unsafe extern "C" fn best_index(_: *mut sqlite3_vtab, info: *mut ffi::sqlite3_in
 }
 
 unsafe extern "C" fn open(_: *mut sqlite3_vtab, cursor: *mut *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: SQLite passes a place for the cursor. `close` frees the cursor.
+    // SAFETY: SQLite passes an out-pointer for the cursor. `close` frees the cursor.
     unsafe { *cursor = Box::into_raw(Box::<Cursor>::default()).cast() };
     ffi::SQLITE_OK
 }
@@ -330,7 +333,7 @@ unsafe extern "C" fn column(
 
 /// As in libSQL, a key that is an integer is also the rowid.
 unsafe extern "C" fn rowid(cursor: *mut sqlite3_vtab_cursor, rowid: *mut i64) -> c_int {
-    // SAFETY: `open` made the cursor, its search is on a row, and SQLite passes a place.
+    // SAFETY: `open` made the cursor, its search is on a row, and SQLite passes an out-pointer.
     unsafe {
         let cursor = &*cursor.cast::<Cursor>();
         *rowid = match cursor.search.as_ref().map(|search| search.statement) {

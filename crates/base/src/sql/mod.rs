@@ -93,7 +93,7 @@ pub fn single_bytes(text: &str) -> Option<usize> {
     }
 }
 
-/// True when no quote or comment is open at the end of `text`. False when unsure.
+/// True when no quote or comment is open at the end of `text`. False if a quick look cannot tell.
 fn is_closed(text: &str) -> bool {
     let odd = ["\"", "`", "[", "--", "/*"].iter().any(|other| text.contains(other));
     !odd && text.matches('\'').count().is_multiple_of(2)
@@ -193,7 +193,8 @@ pub struct Pieces<'a> {
 }
 
 impl Pieces<'_> {
-    /// Moves to the next byte that can end the statement or the line, or begin a quote or a comment.
+    /// Moves to the next byte that can end the statement or the line, or begin a quote or a
+    /// comment.
     fn skip_plain_text(&mut self) {
         let rest = self.text.get(self.at..).unwrap_or_default();
         let matters =
@@ -270,7 +271,7 @@ fn hides_line(comment: &str) -> bool {
 
 /// Tokens of a text without blanks and comments: words, strings and names with their quotes, and
 /// single signs. A doubled quote begins a new token.
-// For programs of releases. Quire itself uses `lexer::tokens`.
+// Programs built on earlier releases may call this. Quire itself uses `lexer::tokens`.
 pub fn tokens(text: &str) -> impl Iterator<Item = &str> {
     scan(text).filter(|(found, _)| !matches!(found, Token::Blank { .. })).map(|(_, text)| text)
 }

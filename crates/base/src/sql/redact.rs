@@ -1,7 +1,8 @@
 //! The text of a statement without its values, for statistics.
 //!
 //! *Invariant*: of SQL that SQLite accepts, the result has no literal, no comment, and nothing in
-//! double quotes that can be a string. In other text, any word may be a value that lacks its quotes.
+//! double quotes that can be a string. In other text, any word may be a value that lacks its
+//! quotes.
 
 use super::lexer::{is_any, offset, tokens};
 use super::{Verb, pieces};

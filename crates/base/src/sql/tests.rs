@@ -1,4 +1,4 @@
-//! Tests of the splitter, and of the facts that it finds in a text.
+//! Tests of the splitter, and of what it finds in a text.
 
 use super::*;
 

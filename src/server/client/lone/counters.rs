@@ -1,7 +1,8 @@
 //! `last_insert_rowid()` and `changes()` belong to a session, and over HTTP most requests get a new
 //! one. A client that sends an INSERT, and then a write with its rowid, would store 0.
 //!
-//! *Invariant*: a query is never refused. Its 0 changes no data, and may be what the client expects.
+//! *Invariant*: a query is never refused. Its 0 changes no data, and may be what the client
+//! expects.
 
 use rusqlite::ffi;
 
@@ -9,7 +10,7 @@ use crate::sqlite::SqlError;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::counters::Counter;
 
-/// Knows which of a session's counters mean anything.
+/// Tracks whether the session has set `changes()` and `last_insert_rowid()` yet.
 #[derive(Default)]
 pub(crate) struct Counters {
     has_written: bool,

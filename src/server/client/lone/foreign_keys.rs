@@ -2,9 +2,9 @@
 //! session for each statement, and does not know it. Its OFF then ends before the writes that it
 //! was meant for, and they would delete or change child rows.
 //!
-//! So the leader stores the OFF, and refuses those writes of the same user. It does not turn foreign
-//! keys off for them: other programs with the same token rely on the keys. Only DROP TABLE runs
-//! without them, because it is a step in the rebuild of a table.
+//! So the leader stores the OFF, and refuses those writes of the same user. It does not turn
+//! foreign keys off for them: other programs with the same token rely on the keys. Only DROP TABLE
+//! runs without them, because it is a step in the rebuild of a table.
 //!
 //! *Invariant*: an OFF that no write has used is stored before its request ends with success.
 
@@ -19,7 +19,7 @@ use crate::sqlite::pragma;
 use crate::sqlite::tokens::{is_any, tokens, unquote};
 use quire_base::sql::{self, Control, Verb};
 
-/// The last thing that a session's client has said about foreign keys.
+/// The last `PRAGMA foreign_keys` of a session's client, and whether a write has used it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Said {
     #[default]
@@ -41,14 +41,14 @@ pub(crate) struct ClientKeys {
     said: Said,
     /// The state that other sessions know.
     stored: Said,
-    /// Number of the session's row, while it has one.
+    /// Number of the session's row among the stored OFFs, while it has one.
     row: Option<i64>,
     /// The tables that were created since the session's own OFF, until that is stored or used.
     created: Vec<NameHash>,
     /// True if a transaction has used that OFF. A rebuild would have ended within it.
     is_used_by_transaction: bool,
-    /// Set once the open transaction has created a table under a lone OFF. No other session sees
-    /// that table, so a lone ON may end the stored OFF.
+    /// Set once the open transaction has created a table under a one-shot OFF. No other session
+    /// sees that table, so a one-shot ON may end the stored OFF.
     is_rebuilding: bool,
 }
 
@@ -85,7 +85,8 @@ impl Naming {
     }
 }
 
-/// Returns the smallest doubt that concerns `sql`, or `None` if it can fire no action.
+/// Returns the narrowest scope of a stored OFF that applies to `sql`. Returns `None` if `sql` can
+/// fire no ON DELETE or ON UPDATE action.
 fn concerned_by(sql: &str) -> Option<Doubt> {
     match Verb::of(sql) {
         Verb::Other => dropped_table(sql).map(|_| Doubt::Drops),
@@ -95,7 +96,8 @@ fn concerned_by(sql: &str) -> Option<Doubt> {
 }
 
 impl ClientKeys {
-    /// Notes a statement before it runs. `in_transaction`: the client has begun a transaction.
+    /// Updates the state for a statement before it runs. `in_transaction`: the client has begun a
+    /// transaction.
     pub(crate) fn follow(&mut self, sql: &str, in_transaction: bool) {
         let Some(is_on) = pragma::foreign_keys(sql) else {
             // A dump of empty tables has an OFF and a transaction, but writes no row.
@@ -167,7 +169,7 @@ impl ClientKeys {
             if doubt == Some(Doubt::Writes) {
                 return Ok(Actions::Skipped);
             }
-            // A lone ON may be that of another program, so a rebuild that has begun goes on.
+            // A one-shot ON may be that of another program, so a rebuild that has begun goes on.
             if doubt == Some(Doubt::Rebuild)
                 || self.is_rebuilding
                 || Box::pin(stored.has_new_table()).await?
@@ -182,7 +184,8 @@ impl ClientKeys {
         Ok(if doubt >= Some(concerned_by) { Actions::Refused } else { Actions::AsSet })
     }
 
-    /// Before a table gets a name, stores whether that table is created since a lone OFF.
+    /// Before a table is created or renamed, stores whether it is new since a one-shot OFF. Such a
+    /// table may be the copy in a rebuild.
     pub(crate) async fn note_naming(
         &mut self,
         client: &Client,

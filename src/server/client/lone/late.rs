@@ -4,8 +4,8 @@
 //! `close_stream` is a later message than the request. If it arrives within [`CLOSE_WAIT_MAX`], the
 //! request is refused as it is over HTTP. Otherwise the socket's next write fails.
 //!
-//! *Invariant*: a stream's state is noted before its request is answered, so no later message of
-//! the client overtakes the note.
+//! *Invariant*: a stream's state is recorded before its request is answered, so no later message of
+//! the client arrives before that.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,14 +31,14 @@ struct Noted {
 }
 
 impl Lone {
-    /// Notes the state that the stream's first request leaves, if a write could rely on it.
+    /// Records the state that the stream's first request leaves, if a write could rely on it.
     pub(crate) fn note(&self, leftovers: &[Leftover]) {
         // The leader stores an OFF for all sockets, and no write depends on `auto_vacuum`.
         let matters = |it: &&Leftover| !matches!(it, Leftover::KeysOff | Leftover::AutoVacuum);
         self.0.lock().leftover = leftovers.iter().find(matters).copied();
     }
 
-    /// Notes that the state needs no warning when its stream closes.
+    /// Marks the state as used, so that it needs no warning when its stream closes.
     pub(crate) fn note_use(&self) {
         self.0.lock().is_used = true;
     }
@@ -54,7 +54,7 @@ impl Lone {
 pub(crate) struct Lost(Option<Leftover>);
 
 impl Lost {
-    /// Notes that a stream closes, and loses the state that no request has used.
+    /// Records that a stream closes, and loses the state that no request has used.
     pub(crate) fn note_close(&mut self, stream: &Lone) {
         self.0 = stream.unused().or(self.0);
     }

@@ -1,5 +1,5 @@
-//! Keeps the order between a lone statement and the writes around it on one socket. Each has its
-//! own stream, and a client may send them all before the first answer.
+//! Keeps the order between a one-shot statement and the writes around it on one socket. Each has
+//! its own stream, and a client may send them all before the first answer.
 //!
 //! *Invariant*: only the first request of a stream waits, and only for earlier requests. Such a
 //! stream holds no lock, so the waits form no circle.
@@ -80,14 +80,16 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Notes that the stream stays open. Then only its foreign keys concern other streams.
+    /// Records that the stream stays open. Then other streams wait only for its
+    /// `PRAGMA foreign_keys`.
     pub(crate) fn note_open(&mut self) {
         if !self.sets_foreign_keys {
             self.later = None;
         }
     }
 
-    /// Waits for the earlier requests. Fails for a write behind a lone statement that has failed.
+    /// Waits for the earlier requests. Fails for a write behind a one-shot statement that has
+    /// failed.
     pub(crate) async fn wait(&mut self) -> Result<(), Missed> {
         for mut request in std::mem::take(&mut self.earlier) {
             while request.changed().await.is_ok() {}

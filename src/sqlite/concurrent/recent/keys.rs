@@ -63,8 +63,8 @@ impl KeyUse {
     }
 
     /// Pairs the searches of the transaction of `version` with the rowids that others have inserted
-    /// since its `snapshot`, and their searches with its rowids. `None` if no test of such pairs can
-    /// show that the searches and the writes are apart.
+    /// since its `snapshot`, and their searches with its rowids. `None` if no test of such pairs
+    /// can show that the searches and the writes are apart.
     pub(in crate::sqlite) fn pairs(
         &self,
         snapshot: u64,

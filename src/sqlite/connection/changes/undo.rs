@@ -63,7 +63,8 @@ unsafe extern "C" fn connect(
     table: *mut *mut ffi::sqlite3_vtab,
     _: *mut *mut c_char,
 ) -> c_int {
-    // SAFETY: SQLite passes its connection, and a place for the table. A table of zeros is valid.
+    // SAFETY: SQLite passes its connection, and an out-pointer for the table. A table of zeros is
+    // valid.
     unsafe {
         let code = ffi::sqlite3_declare_vtab(db, c"CREATE TABLE x(unused)".as_ptr());
         if code == ffi::SQLITE_OK {

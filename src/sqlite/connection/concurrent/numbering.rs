@@ -29,7 +29,7 @@ impl Connection {
         let reporter = Reporter::hook(&self.raw, self.link.clone(), rowids.clone());
         self.numbering.reporter = Some(reporter.clone());
 
-        // SQLite has only one commit hook, so this one takes over the veto.
+        // SQLite has only one commit hook, so this one also does the work of `commit_veto.rs`.
         let is_vetoed = self.commit_veto.hook();
         self.raw.commit_hook(Some(move || {
             let refuses = is_vetoed();
@@ -61,7 +61,8 @@ impl Connection {
         let Some(reporter) = &self.numbering.reporter else { return Ok(None) };
 
         // The holder of the slot uses the counters only to keep out of the way of concurrent
-        // transactions: if the database has the setting, or if it was to be concurrent itself.
+        // transactions: if the database makes each BEGIN concurrent, or if it was to be concurrent
+        // itself.
         let spares_reserved = reporter.is_reporting()
             && (reporter.rowids.is_for_all() || self.numbering.spares_reserved.get());
         if self.link.is_private() || spares_reserved {

@@ -1,9 +1,10 @@
 //! Finds the transactions for which the order of rowids matters.
 //!
-//! SQLite gives a new row the largest rowid, but a reserved number may be overtaken before its
-//! COMMIT. Equal answers in the replay do not prove that this is harmless: a balance can return to
-//! its old value, and a write with a subquery tells the client nothing. So each holder of the slot
-//! reports the [`Footprint`] of its statements, and [`RecentUse`] judges.
+//! SQLite gives a new row the largest rowid, but a reserved number may be *overtaken*: a higher one
+//! is committed first. Equal answers in the replay do not prove that this is harmless: a balance
+//! can return to its old value, and a write with a subquery tells the client nothing. So each
+//! holder of the slot reports the [`Footprint`] of its statements (how they use each table), and
+//! [`RecentUse`] judges.
 //!
 //! *Invariant*: an overtaken transaction commits only if neither it nor a writer that overtook it
 //! can have noticed. The test errs on the side of a conflict.

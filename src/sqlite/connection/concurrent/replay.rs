@@ -1,5 +1,5 @@
-//! A *replay* runs the statements of a [`Transcript`] again at head. If the client would get the
-//! same answers, the transaction goes on there, as if it had begun there.
+//! A *replay* runs the recorded statements of a transaction, its [`Transcript`], again at head. If
+//! the client would get the same answers, the transaction goes on there, as if it had begun there.
 //!
 //! `member/session/replay.rs` decides when that happens, and describes the whole path of a
 //! concurrent transaction. docs/decisions/0060-validate-by-replay.md has the reasons.
@@ -36,7 +36,7 @@ enum Timing {
     /// Their original times, which no other writer can contradict.
     Original,
     /// Their original times, although other writers came later. The transaction then seems older
-    /// than those writers, so it counts as overtaken.
+    /// than those writers, so it counts as overtaken: see [`super::order`].
     Backdated,
     Present,
 }

@@ -26,7 +26,7 @@ const TARGETS_MAX: usize = 256;
 const PLANS_MAX: usize = 32;
 const PLAN_BYTES_MAX: usize = 2 << 10;
 
-/// A connection's caches and notes for choosing rowids.
+/// A connection's caches and flags for choosing rowids.
 #[derive(Default)]
 pub(crate) struct Numbering {
     pub reporter: Option<Arc<Reporter>>,
@@ -193,6 +193,7 @@ pub(super) fn read_target(
         Some(_) => return Ok(Target::Closed),
     };
 
+    // Triggers and conflict rules can take a rowid while the statement runs.
     let mut is_in_trigger = false;
     let mut has_replace_rule = false;
     let mut is_autoincrement = false;

@@ -60,7 +60,8 @@ pub(crate) struct Step {
     /// The reserved rowids of an INSERT.
     pub claim: Option<Claim>,
     pub answer: AnswerHash,
-    /// Number of [loaded pages](crate::sqlite::concurrent::loaded) at its end. `None` if it had no snapshot.
+    /// Number of [loaded pages](crate::sqlite::concurrent::loaded) at its end. `None` if it had no
+    /// snapshot.
     pub pages: Option<usize>,
 }
 
@@ -266,7 +267,7 @@ impl Connection {
         self.transcriber.has(|transcript| self.stop.checks() <= transcript.checks_max)
     }
 
-    /// Notes that more statements will follow the replay. They may rely on the order of rowids.
+    /// Records that more statements will follow the replay. They may rely on the order of rowids.
     pub(crate) fn expect_more(&self) {
         if let Some(transcript) = self.transcriber.transcript.borrow_mut().as_mut() {
             transcript.goes_on = true;

@@ -22,7 +22,7 @@ const AGED_AT_ONCE: usize = 4;
 /// An answer of this size stays as long as its id.
 const SMALL_BYTES_MAX: i64 = 128;
 
-/// The rows are counted again when this part of the window is new.
+/// The rows are counted this many times while the window is filled once.
 const COUNTS_PER_WINDOW: i64 = 8;
 
 const LARGE: &str = "/* quire */ SELECT position, result FROM main._quire_requests \
@@ -122,6 +122,8 @@ impl Connection {
         Ok(())
     }
 
+    /// Replaces the large answers between two positions by an error. Their ids stay, so a repeat of
+    /// such a request fails, and is not executed again.
     fn drop_large_answers(&self, from: i64, until: i64) -> Result<(), SqlError> {
         let large: Vec<(i64, Vec<u8>)> = self.run_own_statement(LARGE, |statement| {
             statement.query_map([from, until, SMALL_BYTES_MAX], |row| row.try_into())?.collect()
