@@ -23,6 +23,7 @@ use rusqlite::functions::Context;
 use rusqlite::types::Value;
 use rusqlite::{Connection, Error, Result};
 
+use super::vtab;
 use scalar::{FLAGS, Number, number, real, register_all, text};
 
 /// Size limit of a compiled pattern of `regexp`. The same limit applies to the cache that the crate
@@ -105,9 +106,9 @@ pub(crate) fn register(connection: &Connection) -> Result<()> {
     register_all(connection, dates::FUNCTIONS)?;
     django::register(connection)?;
     register_all(connection, vector::FUNCTIONS)?;
-    top_k::register(connection)?;
+    vtab::register(connection, c"vector_top_k", &top_k::MODULE)?;
     percentile::register(connection)?;
-    series::register(connection)
+    vtab::register(connection, c"generate_series", &series::MODULE)
 }
 
 /// Returns `x` if it is positive, else NaN. The logarithm of 0 then becomes NULL, not -infinity.

@@ -18,10 +18,14 @@ pub(super) const ROWID_FUNCTION: &CStr = c"quire_rowid";
 /// them.
 const RANDOM_BYTES_MAX: usize = 64 << 10;
 
-/// The time that a statement gets in a replay.
+/// The time that a statement gets when it reads the clock in a replay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplayTime {
+    /// Its original time, which no other writer can contradict.
     Original,
+    /// Its original time, although other writers came later. The transaction then seems older than
+    /// those writers, so it counts as overtaken: see `concurrent/recent.rs`.
+    Backdated,
     Present,
 }
 
@@ -64,7 +68,7 @@ impl Inputs {
     pub(super) fn rewind(&mut self, time: ReplayTime) {
         self.random_used = 0;
         let original = *self.original.get_or_insert(self.now);
-        self.now = original.filter(|_| time == ReplayTime::Original);
+        self.now = original.filter(|_| time != ReplayTime::Present);
     }
 
     /// Returns the time that the statement has read in its first run.

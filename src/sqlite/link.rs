@@ -82,7 +82,7 @@ pub struct Link {
     /// Set when a transaction has passed that limit, until its error is made.
     is_too_large: AtomicBool,
     notes: Mutex<LinkNotes>,
-    /// Copy of the epoch of `LinkNotes::held`, or 0. Each statement checks this copy without a lock.
+    /// Copy of the epoch of `LinkNotes::held`, or 0. Each statement checks it without a lock.
     held_epoch: AtomicU64,
     /// Set while the connection's transaction holds a version.
     holds: AtomicBool,

@@ -50,20 +50,13 @@ struct Measured {
 
 impl TempSpace {
     pub fn new(disk: Arc<dyn Disk>, bytes_max: u64) -> Arc<TempSpace> {
-        TempSpace::with_room(disk, bytes_max, Arc::default())
-    }
-
-    /// Creates a space that also refuses to write files while `room` reports low disk space.
-    pub(crate) fn with_room(
-        disk: Arc<dyn Disk>,
-        bytes_max: u64,
-        room: Arc<Room>,
-    ) -> Arc<TempSpace> {
         let (used_bytes, measured) = (AtomicU64::new(0), Mutex::default());
+        let room = Arc::default();
         Arc::new(TempSpace { disk, used_bytes, bytes_max, room, measured, pages: None })
     }
 
-    /// Creates the space of a node that holds its page images in `pages`.
+    /// Creates the space of a node that holds its page images in `pages`. It writes no files while
+    /// `pages` reports low disk space.
     pub(crate) fn beside(
         pages: &Arc<SpillSpace>,
         disk: Arc<dyn Disk>,
@@ -273,7 +266,8 @@ mod tests {
     fn a_file_leaves_the_reserve_free_between_two_measurements() {
         let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(Room::default()));
         let disk = quire_disk::RealDisk::open(dir.path()).unwrap();
-        let space = TempSpace::with_room(disk, u64::MAX, room.clone());
+        let space =
+            TempSpace::beside(&SpillSpace::new(disk.clone(), room.clone(), 0), disk, u64::MAX);
         space.enter();
         room.set(110_000, 100_000, 0);
         let mut file = TempFile::new(0);

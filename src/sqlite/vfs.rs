@@ -26,6 +26,7 @@ use rusqlite::ffi;
 use quire_base::{Clock, limits};
 use quire_store::pages::{Freeze, Frozen, PagesError, ReadAhead, Snapshot};
 
+use super::connection::Counters;
 use super::link::{Link, View};
 use super::temp::TempFile;
 use super::{heap, inputs};
@@ -84,22 +85,11 @@ pub(crate) fn set_last_insert_rowid(connection: &rusqlite::Connection, rowid: i6
     unsafe { ffi::sqlite3_set_last_insert_rowid(connection.handle(), rowid) }
 }
 
-/// Values of SQLite's `last_insert_rowid()`, `changes()` and `total_changes()` for a connection.
-pub(crate) struct Counts {
-    pub last_insert_rowid: i64,
-    pub changes: i64,
-    pub total_changes: i64,
-}
-
-/// Returns the counts of the connection that calls an SQL function.
-pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counts> {
-    // SAFETY: only the counts of the connection are read. Nothing is prepared, run or closed.
+/// Returns SQLite's own counters of the connection that calls an SQL function.
+pub(crate) fn counts_of(context: &rusqlite::functions::Context<'_>) -> rusqlite::Result<Counters> {
+    // SAFETY: only the counters of the connection are read. Nothing is prepared, run or closed.
     let connection = unsafe { context.get_connection()? };
-    Ok(Counts {
-        last_insert_rowid: connection.last_insert_rowid(),
-        changes: i64::try_from(connection.changes()).unwrap_or(i64::MAX),
-        total_changes: i64::try_from(connection.total_changes()).unwrap_or(i64::MAX),
-    })
+    Ok(Counters::of_sqlite(&connection))
 }
 
 // ---- files

@@ -32,3 +32,14 @@ pub struct Counters {
     pub changes: u64,
     pub total_changes: u64,
 }
+
+impl Counters {
+    /// Returns SQLite's own values, which count the statements of one connection.
+    pub(crate) fn of_sqlite(raw: &rusqlite::Connection) -> Counters {
+        Counters {
+            last_insert_rowid: raw.last_insert_rowid(),
+            changes: raw.changes(),
+            total_changes: raw.total_changes(),
+        }
+    }
+}

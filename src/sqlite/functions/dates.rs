@@ -16,21 +16,19 @@ pub(super) const FUNCTIONS: &[Scalar] = &[
     ("django_date_extract", 2, |it| extract(it, moment(text(it, 1)))),
     ("django_datetime_extract", 4, |it| extract(it, zoned(it, 1)?)),
     ("django_time_extract", 2, |it| extract(it, time(text(it, 1)))),
-    ("django_date_trunc", 4, |it| Ok(show(truncate(it, zoned(it, 1)?)?, |it| date_text(&it)))),
-    ("django_datetime_trunc", 4, |it| Ok(show(truncate(it, zoned(it, 1)?)?, |it| whole_text(&it)))),
+    ("django_date_trunc", 4, |it| Ok(show(truncate(it, zoned(it, 1)?)?, date_text))),
+    ("django_datetime_trunc", 4, |it| Ok(show(truncate(it, zoned(it, 1)?)?, whole_text))),
     ("django_time_trunc", 4, |it| {
         let value = zoned(it, 1)?.or_else(|| time(text(it, 1)));
-        Ok(show(truncate(it, value)?, |it| time_text(&it)))
+        Ok(show(truncate(it, value)?, time_text))
     }),
-    ("django_datetime_cast_date", 3, |it| Ok(show(zoned(it, 0)?, |it| date_text(&it)))),
-    ("django_datetime_cast_time", 3, |it| Ok(show(zoned(it, 0)?, |it| time_text(&it)))),
+    ("django_datetime_cast_date", 3, |it| Ok(show(zoned(it, 0)?, date_text))),
+    ("django_datetime_cast_time", 3, |it| Ok(show(zoned(it, 0)?, time_text))),
     ("django_time_diff", 2, |it| Ok(difference(time(text(it, 0)), time(text(it, 1))))),
     ("django_timestamp_diff", 2, |it| Ok(difference(moment(text(it, 0)), moment(text(it, 1))))),
     ("django_format_dtdelta", 3, calculate),
     ("date_part", 2, |it| extract(it, moment_or_time(text(it, 1)))),
-    ("date_trunc", 2, |it| {
-        Ok(show(truncate(it, moment_or_time(text(it, 1)))?, |value| whole_text(&value)))
-    }),
+    ("date_trunc", 2, |it| Ok(show(truncate(it, moment_or_time(text(it, 1)))?, whole_text))),
 ];
 
 const DAY_MICROS: i64 = 86_400_000_000;
@@ -147,17 +145,17 @@ fn show(value: Option<DateTime>, form: fn(DateTime) -> String) -> Option<Value> 
     value.map(form).map(Value::Text)
 }
 
-fn date_text(value: &DateTime) -> String {
+fn date_text(value: DateTime) -> String {
     format!("{:04}-{:02}-{:02}", value.year(), value.month(), value.day())
 }
 
-fn time_text(value: &DateTime) -> String {
+fn time_text(value: DateTime) -> String {
     let (hour, minute, second) = (value.hour(), value.minute(), value.second());
     let micros = value.subsec_nanosecond() / 1000;
     format!("{hour:02}:{minute:02}:{second:02}{}", fraction_text(micros.into()))
 }
 
-fn whole_text(value: &DateTime) -> String {
+fn whole_text(value: DateTime) -> String {
     format!("{} {}", date_text(value), time_text(value))
 }
 
@@ -200,7 +198,7 @@ fn calculate(context: &Context<'_>) -> Result<Option<Value>> {
         let micros =
             if is_date { micros.saturating_sub(micros.rem_euclid(DAY_MICROS)) } else { micros };
         let end = start.checked_add(SignedDuration::from_micros(signed(micros))).map_err(wrong)?;
-        Ok(Some(if is_date { date_text(&end) } else { whole_text(&end) }.into()))
+        Ok(Some(if is_date { date_text(end) } else { whole_text(end) }.into()))
     };
     match (sign, left, right) {
         ("+" | "-", Integer(left), Integer(right)) => {

@@ -9,13 +9,13 @@
 #![allow(unsafe_code)]
 
 use std::ffi::{CStr, c_char, c_int, c_void};
-use std::{ptr, slice};
+use std::slice;
 
 use rusqlite::ffi::{self, sqlite3_vtab, sqlite3_vtab_cursor};
 use rusqlite::types::ValueRef;
-use rusqlite::{Connection, Error, Result};
 
 use super::scalar::{Number, number};
+use crate::sqlite::vtab::{close, disconnect, open};
 
 const DECLARATION: &CStr = c"CREATE TABLE x(value, start HIDDEN, stop HIDDEN, step HIDDEN)";
 
@@ -25,12 +25,12 @@ const ARGUMENTS: [c_int; 3] = [1, 2, 3];
 
 const STOP: i64 = 0xffff_ffff;
 
-static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
+pub(super) static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     xConnect: Some(connect),
     xBestIndex: Some(best_index),
-    xDisconnect: Some(disconnect),
-    xOpen: Some(open),
-    xClose: Some(close),
+    xDisconnect: Some(disconnect::<sqlite3_vtab>),
+    xOpen: Some(open::<Cursor>),
+    xClose: Some(close::<Cursor>),
     xFilter: Some(filter),
     xNext: Some(next),
     xEof: Some(eof),
@@ -39,15 +39,6 @@ static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     // SAFETY: the other fields are a number and optional functions, for which zero is valid.
     ..unsafe { std::mem::zeroed() }
 };
-
-pub(super) fn register(connection: &Connection) -> Result<()> {
-    let (name, none) = (c"generate_series".as_ptr(), ptr::null_mut());
-    // SAFETY: the connection is open, and the name and the module are static.
-    match unsafe { ffi::sqlite3_create_module_v2(connection.handle(), name, &MODULE, none, None) } {
-        ffi::SQLITE_OK => Ok(()),
-        code => Err(Error::SqliteFailure(ffi::Error::new(code), None)),
-    }
-}
 
 /// `base` is the first field, so a pointer to it is a pointer to the cursor.
 #[derive(Default)]
@@ -83,12 +74,6 @@ unsafe extern "C" fn connect(
         }
         code
     }
-}
-
-unsafe extern "C" fn disconnect(table: *mut sqlite3_vtab) -> c_int {
-    // SAFETY: `connect` made the box, and SQLite does not use it again.
-    drop(unsafe { Box::from_raw(table) });
-    ffi::SQLITE_OK
 }
 
 /// Selects the arguments that this query plan can supply. `filter` receives the selection as the
@@ -135,18 +120,6 @@ unsafe extern "C" fn best_index(
     }
     info.estimatedRows = if bounded { 1000 } else { i64::from(i32::MAX) };
     info.idxNum = given;
-    ffi::SQLITE_OK
-}
-
-unsafe extern "C" fn open(_: *mut sqlite3_vtab, cursor: *mut *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: SQLite passes an out-pointer for the cursor. `close` frees the cursor.
-    unsafe { *cursor = Box::into_raw(Box::<Cursor>::default()).cast() };
-    ffi::SQLITE_OK
-}
-
-unsafe extern "C" fn close(cursor: *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: `open` made the box, and SQLite does not use it again.
-    drop(unsafe { Box::from_raw(cursor.cast::<Cursor>()) });
     ffi::SQLITE_OK
 }
 
@@ -219,7 +192,7 @@ unsafe extern "C" fn rowid(cursor: *mut sqlite3_vtab_cursor, rowid: *mut i64) ->
 ///
 /// # Safety
 /// `value` must be an argument of the running callback.
-unsafe fn integer(value: *mut ffi::sqlite3_value) -> std::result::Result<Option<i64>, c_int> {
+unsafe fn integer(value: *mut ffi::sqlite3_value) -> Result<Option<i64>, c_int> {
     // SAFETY: the value is valid, and so is its text until the callback returns.
     let number = unsafe {
         match ffi::sqlite3_value_type(value) {

@@ -10,11 +10,11 @@ use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::{ptr, slice};
 
 use quire_schema::vector_index::Definition;
-use rusqlite::Connection;
 use rusqlite::ffi::{self, sqlite3_value, sqlite3_vtab, sqlite3_vtab_cursor};
 
 use crate::sqlite::SqlError;
 use crate::sqlite::tokens::quoted;
+use crate::sqlite::vtab::{close, disconnect, open};
 
 /// The hidden columns are the function's arguments. All names are libSQL's.
 const DECLARATION: &CStr = c"CREATE TABLE x(idx HIDDEN, vector HIDDEN, k HIDDEN, id)";
@@ -22,12 +22,12 @@ const ID_COLUMN: c_int = 3;
 
 const USAGE: &str = "vector_top_k takes the name of an index, a vector, and a number of rows";
 
-static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
+pub(super) static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     xConnect: Some(connect),
     xBestIndex: Some(best_index),
-    xDisconnect: Some(disconnect),
-    xOpen: Some(open),
-    xClose: Some(close),
+    xDisconnect: Some(disconnect::<Table>),
+    xOpen: Some(open::<Cursor>),
+    xClose: Some(close::<Cursor>),
     xFilter: Some(filter),
     xNext: Some(next),
     xEof: Some(eof),
@@ -36,15 +36,6 @@ static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     // SAFETY: the other fields are a number and optional functions, for which zero is valid.
     ..unsafe { std::mem::zeroed() }
 };
-
-pub(super) fn register(connection: &Connection) -> rusqlite::Result<()> {
-    let (name, none) = (c"vector_top_k".as_ptr(), ptr::null_mut());
-    // SAFETY: the connection is open, and the name and the module are static.
-    match unsafe { ffi::sqlite3_create_module_v2(connection.handle(), name, &MODULE, none, None) } {
-        ffi::SQLITE_OK => Ok(()),
-        code => Err(rusqlite::Error::SqliteFailure(ffi::Error::new(code), None)),
-    }
-}
 
 /// `base` is the first field, so a pointer to it is a pointer to the table.
 #[repr(C)]
@@ -236,12 +227,6 @@ unsafe extern "C" fn connect(
     }
 }
 
-unsafe extern "C" fn disconnect(table: *mut sqlite3_vtab) -> c_int {
-    // SAFETY: `connect` made the box, and SQLite does not use it again.
-    drop(unsafe { Box::from_raw(table.cast::<Table>()) });
-    ffi::SQLITE_OK
-}
-
 /// Asks for the arguments in their order. `filter` reports a missing one.
 unsafe extern "C" fn best_index(_: *mut sqlite3_vtab, info: *mut ffi::sqlite3_index_info) -> c_int {
     // SAFETY: SQLite passes a valid plan.
@@ -268,18 +253,6 @@ unsafe extern "C" fn best_index(_: *mut sqlite3_vtab, info: *mut ffi::sqlite3_in
     }
     // With libSQL's estimates, a join has the same order of rows as there.
     (info.estimatedCost, info.estimatedRows) = (1.0, 100);
-    ffi::SQLITE_OK
-}
-
-unsafe extern "C" fn open(_: *mut sqlite3_vtab, cursor: *mut *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: SQLite passes an out-pointer for the cursor. `close` frees the cursor.
-    unsafe { *cursor = Box::into_raw(Box::<Cursor>::default()).cast() };
-    ffi::SQLITE_OK
-}
-
-unsafe extern "C" fn close(cursor: *mut sqlite3_vtab_cursor) -> c_int {
-    // SAFETY: `open` made the box, and SQLite does not use it again.
-    drop(unsafe { Box::from_raw(cursor.cast::<Cursor>()) });
     ffi::SQLITE_OK
 }
 

@@ -8,7 +8,7 @@
 //! | `unused` | refuses settings that would end with their request |
 //! | `counters` | refuses writes that rely on an earlier request's `last_insert_rowid()` |
 //! | `foreign_keys` | refuses writes that rely on an earlier request's `PRAGMA foreign_keys = OFF` |
-//! | `late` | on a socket, fails the next write if a statement turns out one-shot after its answer |
+//! | `late` | on a socket, fails the next write if an answered statement turns out one-shot |
 //! | `order` | on a socket, lets writes wait for the one-shot statements before them |
 
 pub(crate) mod counters;

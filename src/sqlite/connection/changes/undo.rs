@@ -10,6 +10,7 @@ use std::ffi::{c_char, c_int, c_void};
 use rusqlite::ffi;
 
 use super::{Connection, SqlError};
+use crate::sqlite::vtab;
 
 /// Makes the table a part of the open transaction.
 const JOIN: &str = "INSERT INTO main._quire_undo SELECT 0 WHERE 0";
@@ -22,7 +23,7 @@ thread_local! {
 static MODULE: ffi::sqlite3_module = ffi::sqlite3_module {
     iVersion: 2,
     xConnect: Some(connect),
-    xDisconnect: Some(disconnect),
+    xDisconnect: Some(vtab::disconnect::<ffi::sqlite3_vtab>),
     xBestIndex: Some(refuse_read),
     xUpdate: Some(refuse_write),
     xBegin: Some(begin),
@@ -36,14 +37,8 @@ impl Connection {
     /// that may write must be open.
     pub(super) fn watch_undo<T>(&self, work: impl FnOnce() -> T) -> Result<(T, bool), SqlError> {
         if !self.recorder.has_undo_table.get() {
-            let (name, data) = (c"_quire_undo".as_ptr(), std::ptr::null_mut());
-            // SAFETY: the connection is open. The name and the module are static.
-            let code = unsafe {
-                ffi::sqlite3_create_module_v2(self.raw.handle(), name, &MODULE, data, None)
-            };
-            if code != ffi::SQLITE_OK {
-                return Err(super::not_recorded(code));
-            }
+            let registered = vtab::register(&self.raw, c"_quire_undo", &MODULE);
+            registered.map_err(|error| super::not_recorded(SqlError::from(error).code))?;
             self.recorder.has_undo_table.set(true);
         }
         let counters = self.counters();
@@ -72,12 +67,6 @@ unsafe extern "C" fn connect(
         }
         code
     }
-}
-
-unsafe extern "C" fn disconnect(table: *mut ffi::sqlite3_vtab) -> c_int {
-    // SAFETY: `connect` has made the box, and SQLite gives it back once.
-    drop(unsafe { Box::from_raw(table) });
-    ffi::SQLITE_OK
 }
 
 extern "C" fn refuse_read(_: *mut ffi::sqlite3_vtab, _: *mut ffi::sqlite3_index_info) -> c_int {

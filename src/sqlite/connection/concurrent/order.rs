@@ -134,7 +134,7 @@ impl Connection {
 
     /// Returns the footprint of `sql`, or `None` if the statement may use any table in any way.
     pub(crate) fn footprint(&self, sql: &str) -> Result<Option<Arc<Footprint>>, SqlError> {
-        if self.numbering.is_schema_unsure() {
+        if self.numbering.is_schema_unsure.get() {
             // A rollback could bring back the old schema, and make a cached footprint wrong.
             return Ok(None);
         }

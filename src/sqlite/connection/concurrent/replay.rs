@@ -30,17 +30,6 @@ pub(crate) enum OtherWriters {
     Some,
 }
 
-/// The time that the statements get when they read the clock in a replay.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Timing {
-    /// Their original times, which no other writer can contradict.
-    Original,
-    /// Their original times, although other writers came later. The transaction then seems older
-    /// than those writers, so it counts as overtaken: see [`super::order`].
-    Backdated,
-    Present,
-}
-
 /// Result of a replay.
 #[derive(Debug)]
 pub(crate) enum Replayed {
@@ -215,10 +204,10 @@ impl Replay<'_> {
         let mut times = transcript.steps.iter().filter_map(|step| step.inputs.original_time());
         let Some(first_time) = times.next() else {
             // No statement has read the clock.
-            return self.run_steps(Timing::Original);
+            return self.run_steps(ReplayTime::Original);
         };
         if writers == OtherWriters::None {
-            return self.run_steps(Timing::Original);
+            return self.run_steps(ReplayTime::Original);
         }
 
         // The present would make several times equal: a stored duration would be 0, and rows would
@@ -231,24 +220,20 @@ impl Replay<'_> {
             && !self.connection.is_behind_clock(transcript);
 
         if may_backdate {
-            let replayed = self.run_steps(Timing::Backdated)?;
+            let replayed = self.run_steps(ReplayTime::Backdated)?;
             if replayed.is_equal() || !may_use_present {
                 return Ok(replayed);
             }
             self.begin_again()?;
         }
-        if may_use_present { self.run_steps(Timing::Present) } else { Ok(Replayed::Conflict) }
+        if may_use_present { self.run_steps(ReplayTime::Present) } else { Ok(Replayed::Conflict) }
     }
 
     /// Runs all statements in order, and stops at the first difference.
-    fn run_steps(&mut self, timing: Timing) -> Result<Replayed, SqlError> {
+    fn run_steps(&mut self, time: ReplayTime) -> Result<Replayed, SqlError> {
         let connection = self.connection;
-        let time = match timing {
-            Timing::Original | Timing::Backdated => ReplayTime::Original,
-            Timing::Present => ReplayTime::Present,
-        };
         let mut schema_version = None;
-        let mut is_overtaken = timing == Timing::Backdated;
+        let mut is_overtaken = time == ReplayTime::Backdated;
         let mut unchanged_pages = self.transcript.unchanged_pages;
 
         for (number, step) in self.transcript.steps.iter_mut().enumerate() {

@@ -35,7 +35,7 @@ pub(crate) struct Numbering {
     /// By the statement's text, with a bit for each parameter that has a value other than NULL.
     plans: RefCell<BTreeMap<Box<str>, (u128, Plan)>>,
     /// Set while the open transaction may have changed the schema. A rollback would undo that.
-    is_schema_unsure: Cell<bool>,
+    pub is_schema_unsure: Cell<bool>,
     pub footprints: Footprints,
     /// Set while the open transaction was to be concurrent, but holds the slot. It must still leave
     /// the reserved rowids of others alone.
@@ -106,10 +106,6 @@ impl Numbering {
         self.targets.borrow_mut().clear();
         self.plans.borrow_mut().clear();
         self.footprints.forget();
-    }
-
-    pub(super) fn is_schema_unsure(&self) -> bool {
-        self.is_schema_unsure.get()
     }
 
     pub(crate) fn end_transaction(&self) {
