@@ -9,12 +9,14 @@ use hex::FromHex as _;
 use serde::{Deserialize, Serialize};
 
 use crate::member::Failure;
+use crate::member::rows::params;
+use crate::member::tables::statement;
 use crate::sqlite::BatchStatement;
 use quire_base::Permission;
 
 use super::caller::Hash;
 use super::manage::{
-    check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles, statement,
+    check_count, check_scope, check_user_name, refuse, rows_max, set_access, set_roles,
 };
 use super::rules::Rules;
 use super::tables::ALL;
@@ -117,7 +119,7 @@ impl Account {
         if password_hash.as_deref().is_some_and(|hash| !passwords::is_usable(hash)) {
             return refuse("its password_hash is no Argon2id hash of quire");
         }
-        let row = [name.into(), password_hash.into()];
+        let row = params![name, password_hash];
         statements.push(statement("REPLACE INTO users VALUES(?, ?)", row));
         statements.extend(set_roles(name, roles)?);
         for HashedToken { id, hash, database, role, expires } in tokens {
@@ -125,9 +127,7 @@ impl Account {
                 return refuse("a token's id has 8 hexadecimal digits, and its hash has 64");
             };
             check_scope(database.as_deref(), role.as_deref())?;
-            let expires = (*expires).into();
-            let row = [id.into(), hash.into(), name.into(), database.into(), role.into(), expires];
-            statements.push(statement(PUT_TOKEN, row));
+            statements.push(statement(PUT_TOKEN, params![id, hash, name, database, role, expires]));
         }
         Ok(())
     }

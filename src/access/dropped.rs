@@ -4,16 +4,14 @@
 //! dropped one under its name, only once, and never for a user who was removed since.
 
 use super::Access;
-use super::manage::{check_count, rows_max, statement};
-use crate::member::{Failure, read_system};
-use crate::sqlite::{BatchStatement, Value};
+use super::manage::{check_count, rows_max};
+use crate::member::Failure;
+use crate::member::rows::params;
+use crate::member::tables::{self, DROPPED_GRANTS, statement};
+use crate::sqlite::BatchStatement;
 
 /// The oldest rows go when there are more.
 const ROWS_MAX: i64 = 10_000;
-
-/// A row without a token is a role.
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS dropped_grants(number INTEGER PRIMARY KEY, \
-    lineage TEXT, database TEXT, user TEXT, role TEXT, token TEXT, hash BLOB, expires INTEGER)";
 
 /// The parameters of these statements are the database's name and its lineage.
 const FORGET: &str = "DELETE FROM dropped_grants WHERE database = ?1 AND lineage = ?2";
@@ -30,7 +28,10 @@ const BRING_BACK: [&str; 3] = [
 
 /// Returns the statements that keep a later user with this name from getting the rights of this one.
 pub(super) fn forget_user(name: &str) -> [BatchStatement; 2] {
-    [statement(CREATE, []), statement("DELETE FROM dropped_grants WHERE user = ?", [name.into()])]
+    [
+        statement(&DROPPED_GRANTS.create_sql(), Vec::new()),
+        statement("DELETE FROM dropped_grants WHERE user = ?", params![name]),
+    ]
 }
 
 impl Access {
@@ -49,12 +50,12 @@ impl Access {
             let trim = "DELETE FROM dropped_grants \
                 WHERE number <= (SELECT max(number) FROM dropped_grants) - ?";
             Ok(vec![
-                statement(CREATE, []),
-                statement(FORGET, [name.into(), lineage.into()]),
-                statement(SET_ASIDE, [name.into(), lineage.into()]),
-                statement(trim, [Value::Integer(ROWS_MAX)]),
-                statement("DELETE FROM grants WHERE database = ?", [name.into()]),
-                statement("DELETE FROM tokens WHERE database = ?", [name.into()]),
+                statement(&DROPPED_GRANTS.create_sql(), Vec::new()),
+                statement(FORGET, params![name, lineage]),
+                statement(SET_ASIDE, params![name, lineage]),
+                statement(trim, params![ROWS_MAX]),
+                statement("DELETE FROM grants WHERE database = ?", params![name]),
+                statement("DELETE FROM tokens WHERE database = ?", params![name]),
             ])
         })
         .await
@@ -66,13 +67,9 @@ impl Access {
         name: &str,
         lineage: &str,
     ) -> Result<usize, Failure> {
-        // Neither a name nor a lineage has quotes.
-        let find = format!(
-            "SELECT token NOTNULL FROM dropped_grants \
-             WHERE database = '{name}' AND lineage = '{lineage}'"
-        );
-        let rows = read_system(&self.member, find).await?.concat();
-        let tokens = rows.iter().filter(|it| matches!(it, Value::Integer(1))).count();
+        let find = "SELECT token NOTNULL FROM dropped_grants WHERE database = ? AND lineage = ?";
+        let rows: Vec<i64> = tables::read(&self.member, find, params![name, lineage]).await?;
+        let tokens = rows.iter().filter(|is_token| **is_token == 1).count();
         let roles = rows.len() - tokens;
 
         self.change(|rules| {
@@ -82,7 +79,7 @@ impl Access {
             let rows_max = rows_max(&self.member);
             check_count(rules.tables().grant_count + roles, rows_max, "roles")?;
             check_count(rules.tables().tokens.size() + tokens, rows_max, "tokens")?;
-            Ok(BRING_BACK.map(|sql| statement(sql, [name.into(), lineage.into()])).into())
+            Ok(BRING_BACK.map(|sql| statement(sql, params![name, lineage])).into())
         })
         .await?;
         Ok(rows.len())
@@ -91,16 +88,14 @@ impl Access {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tables;
     use super::*;
 
     #[test]
     fn of_the_stored_sample_only_the_rows_of_one_lineage_come_back() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../cluster-tests/data/dropped-grants-1.sql");
-        let schema = tables::schema().join(";");
+        let connection = tables::tests::open_sample("dropped-grants-1.sql", &[DROPPED_GRANTS]);
+        let schema = tables::ACCESS.map(tables::Table::create_sql).join(";");
         let user = "INSERT INTO users VALUES('app', NULL)";
-        connection.execute_batch(&format!("{sample}; {CREATE}; {schema}; {user}")).unwrap();
+        connection.execute_batch(&format!("{schema}; {user}")).unwrap();
 
         let changed = |sql| connection.execute(sql, ["t_a", "3af0bf3e3249e19a-4"]).unwrap();
         assert_eq!(BRING_BACK.map(changed), [1, 1, 2]);

@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::member::{Failure, Member, Session};
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::member::rows::params;
+use crate::member::tables::{self, ACCESS, statement};
+use crate::member::{Failure, Member};
+use crate::sqlite::BatchStatement;
 use crate::tls::Secret;
 use crate::tls::join::{JoinReply, JoinRequest};
 use quire_base::{DatabaseName, DatabaseSet, NodeId, Permission, address, limits};
@@ -18,9 +20,9 @@ use quire_disk::Disk;
 
 use super::Access;
 use super::caller::{self, Caller, INVITATION, TOKEN, id_and_hash};
+use super::dropped;
 use super::rules::Rules;
-use super::tables::ALL;
-use super::{dropped, tables};
+use super::tables::{ALL, index_and_triggers};
 
 /// The user that a new cluster gets, and the file in the data directory with its token.
 const FIRST_ADMIN: &str = "admin";
@@ -82,10 +84,6 @@ impl TokenScope {
     }
 }
 
-pub(super) fn statement<const N: usize>(sql: &str, params: [Value; N]) -> BatchStatement {
-    BatchStatement { sql: sql.to_owned(), params: params.into(), changes: None, may_return: true }
-}
-
 pub(super) fn refuse<T>(why: impl ToString) -> Result<T, Failure> {
     Err(Failure::Refused(why.to_string()))
 }
@@ -102,11 +100,11 @@ pub(super) fn set_roles(
     user: &str,
     roles: &BTreeMap<String, String>,
 ) -> Result<Vec<BatchStatement>, Failure> {
-    let mut statements = vec![statement("DELETE FROM grants WHERE user = ?", [user.into()])];
+    let mut statements = vec![statement("DELETE FROM grants WHERE user = ?", params![user])];
     for (database, role) in roles {
         let is_name = DatabaseSet::parse(database).or_else(refuse)?.is_none();
         check_scope(is_name.then_some(database.as_str()), Some(role.as_str()))?;
-        let row = [user.into(), database.into(), role.into()];
+        let row = params![user, database, role];
         statements.push(statement("INSERT INTO grants VALUES(?, ?, ?)", row));
     }
     Ok(statements)
@@ -150,17 +148,17 @@ fn add_token(token: &str, user: &str, scope: &TokenScope, now: i64) -> BatchStat
     let ((id, hash), TokenScope { database, role, valid_for_seconds }) =
         (id_and_hash(token), scope);
     let expires = valid_for_seconds.map(|seconds| now + i64::from(seconds));
-    let row = [id.into(), hash.into(), user.into(), database.into(), role.into(), expires.into()];
+    let row = params![id, hash, user, database, role, expires];
     statement("INSERT INTO tokens VALUES(?, ?, ?, ?, ?, ?)", row)
 }
 
 pub(super) fn set_access(value: &str) -> BatchStatement {
-    statement("REPLACE INTO settings VALUES('access', ?)", [value.into()])
+    statement("REPLACE INTO settings VALUES('access', ?)", params![value])
 }
 
 /// A restore of all databases must not take this cluster for a new one, and undo the revocation.
 fn note_revocation() -> BatchStatement {
-    statement("REPLACE INTO settings VALUES('has_revoked', 'yes')", [])
+    statement("REPLACE INTO settings VALUES('has_revoked', 'yes')", Vec::new())
 }
 
 /// Adds a new user. An existing user with the name [`FIRST_ADMIN`] keeps its roles.
@@ -170,8 +168,8 @@ fn add_first_admin(rules: &Rules, token: &str) -> [BatchStatement; 3] {
         name = format!("{FIRST_ADMIN}-{}", crate::tls::random_text(2));
     }
     [
-        statement("INSERT INTO users(name) VALUES(?)", [name.as_str().into()]),
-        statement("REPLACE INTO grants VALUES(?, '*', 'admin')", [name.as_str().into()]),
+        statement("INSERT INTO users(name) VALUES(?)", params![name]),
+        statement("REPLACE INTO grants VALUES(?, '*', 'admin')", params![name]),
         add_token(token, &name, &TokenScope::default(), 0),
     ]
 }
@@ -194,11 +192,9 @@ impl Access {
         if planned.is_empty() {
             return Ok(());
         }
-        let schema = tables::schema().into_iter().map(|sql| statement(&sql, []));
+        let schema = index_and_triggers().into_iter().map(|sql| statement(&sql, Vec::new()));
         let statements = schema.chain(planned).collect();
-        let database = self.member.open_system_database().await?;
-        let mut session = Session::new(self.member.clone(), database);
-        session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+        tables::write(&self.member, &ACCESS, statements).await?;
         self.refresh().await;
         Ok(())
     }
@@ -226,20 +222,20 @@ impl Access {
     ) -> Result<(), Failure> {
         check_user_name(name)?;
         let mut statements =
-            vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", [name.into()])];
+            vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", params![name])];
         if change.remove_password {
             if change.password.is_some() {
                 return refuse("give either a password or remove_password");
             }
-            let row = [name.into()];
-            statements.push(statement("UPDATE users SET password = NULL WHERE name = ?", row));
+            statements
+                .push(statement("UPDATE users SET password = NULL WHERE name = ?", params![name]));
         }
         if let Some(password) = &change.password {
             if !PASSWORD_BYTES.contains(&password.len()) || Caller::is_token(password) {
                 return refuse("a password has 8 to 1,024 bytes, and does not begin with qt_");
             }
             let hash = self.passwords.hash(self.member.env().executor, password.clone()).await;
-            let row = [hash.ok_or(Failure::NotLeader)?.into(), name.into()];
+            let row = params![hash.ok_or(Failure::NotLeader)?, name];
             statements.push(statement("UPDATE users SET password = ? WHERE name = ?", row));
         }
         let has_password = match &change.password {
@@ -291,7 +287,7 @@ impl Access {
             check_other_admin(rules, name)?;
             let rows = ["users WHERE name", "grants WHERE user", "tokens WHERE user"];
             let removals =
-                rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), [name.into()]));
+                rows.map(|rows| statement(&format!("DELETE FROM {rows} = ?"), params![name]));
             let forgotten = dropped::forget_user(name);
             Ok(removals.into_iter().chain(forgotten).chain([note_revocation()]).collect())
         })
@@ -309,7 +305,7 @@ impl Access {
         self.change(|rules| {
             check_user(rules, user)?;
             check_count(rules.tables().tokens.size() + 1, rows_max(&self.member), "tokens")?;
-            let forget = statement("DELETE FROM tokens WHERE expires < ?", [now.into()]);
+            let forget = statement("DELETE FROM tokens WHERE expires < ?", params![now]);
             Ok(vec![forget, add_token(&token, user, scope, now)])
         })
         .await?;
@@ -319,7 +315,7 @@ impl Access {
     pub(crate) async fn remove_token(&self, id: &str) -> Result<(), Failure> {
         self.change(|rules| match rules.tables().tokens.contains_key(id) {
             true => Ok(vec![
-                statement("DELETE FROM tokens WHERE id = ?", [id.into()]),
+                statement("DELETE FROM tokens WHERE id = ?", params![id]),
                 note_revocation(),
             ]),
             false => refuse("there is no token with this id: see `quire user list`"),
@@ -335,7 +331,7 @@ impl Access {
         }
         let change = |table| {
             let sql = format!("UPDATE OR REPLACE {table} SET database = ? WHERE database = ?");
-            statement(&sql, [to.into(), from.into()])
+            statement(&sql, params![to, from])
         };
         self.change(|_| Ok(["grants", "tokens"].map(change).into())).await
     }
@@ -362,15 +358,14 @@ impl Access {
             return refuse("the secret is being replaced: remove its old line first");
         };
         let ((id, hash), now) = (invitation_hash(&invitation, line), self.now());
-        let row =
-            [id.into(), hash.into(), (now + INVITATION_VALID_FOR.as_secs().cast_signed()).into()];
+        let row = params![id, hash, now + INVITATION_VALID_FOR.as_secs().cast_signed()];
         let forget = format!(
             "DELETE FROM invitations WHERE expires < ? \
              OR rowid <= (SELECT max(rowid) FROM invitations) - {}",
             limits::RULES_ROWS_MAX
         );
         let add = statement("INSERT INTO invitations VALUES(?, ?, ?, NULL)", row);
-        self.change(|_| Ok(vec![statement(&forget, [now.into()]), add])).await?;
+        self.change(|_| Ok(vec![statement(&forget, params![now]), add])).await?;
         Ok(invitation)
     }
 
@@ -395,7 +390,7 @@ impl Access {
         }
         let sql = "UPDATE invitations SET used_by = ?1 \
                    WHERE hash = ?2 AND expires > ?3 AND coalesce(used_by, ?1) = ?1";
-        let mark = statement(sql, [request.run.as_str().into(), hash.into(), self.now().into()]);
+        let mark = statement(sql, params![request.run, hash, self.now()]);
         let marked = self.change(|_| Ok(vec![BatchStatement { changes: Some(1), ..mark }])).await;
         match marked {
             Ok(()) => {
@@ -463,9 +458,7 @@ impl Access {
         let new = members.iter().filter(|member| !noted.contains_key(&member.id));
         let new = new.filter_map(|member| Some(note_certificate(member.id, seen.get(&member.id)?)));
         let gone = noted.keys().filter(|id| members.iter().all(|member| member.id != **id));
-        let forget = |id: &NodeId| {
-            statement("DELETE FROM members WHERE node = ?", [id.cast_signed().into()])
-        };
+        let forget = |id: &NodeId| statement("DELETE FROM members WHERE node = ?", params![id]);
         new.chain(gone.map(forget)).collect()
     }
 }
@@ -476,7 +469,7 @@ fn invitation_hash(invitation: &str, secret: &str) -> (String, caller::Hash) {
 }
 
 fn note_certificate(id: NodeId, name: &str) -> BatchStatement {
-    statement("REPLACE INTO members VALUES(?, ?)", [id.cast_signed().into(), name.into()])
+    statement("REPLACE INTO members VALUES(?, ?)", params![id, name])
 }
 
 fn check_user(rules: &Rules, name: &str) -> Result<(), Failure> {

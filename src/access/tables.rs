@@ -20,16 +20,6 @@ use quire_store::pages::Store;
 /// Name in a grant that stands for all databases, and for the cluster itself.
 pub(crate) const ALL: &str = "*";
 
-const TABLES: [&str; 7] = [
-    "settings(key TEXT PRIMARY KEY, value)",
-    "users(name TEXT PRIMARY KEY, password TEXT)",
-    "grants(user TEXT, database TEXT, role TEXT, PRIMARY KEY(user, database))",
-    "tokens(id TEXT PRIMARY KEY, hash BLOB, user TEXT, database TEXT, role TEXT, expires INTEGER)",
-    "invitations(id TEXT PRIMARY KEY, hash BLOB, expires INTEGER, used_by TEXT)",
-    "members(node INTEGER PRIMARY KEY, certificate TEXT)",
-    "rule_changes(number INTEGER PRIMARY KEY, kind TEXT, key TEXT)",
-];
-
 /// The tables whose changes are noted: the kind of a note, and the column of its key. No statement
 /// changes such a column.
 const NOTED: [(&str, &str, &str); 3] =
@@ -38,10 +28,9 @@ const NOTED: [(&str, &str, &str); 3] =
 /// Notes that `rule_changes` keeps. A member that has missed more reads all rows.
 const NOTES_MAX: u32 = 1000;
 
-/// Returns the statements that make the tables, unless they exist.
-pub(super) fn schema() -> Vec<String> {
-    let mut all = TABLES.map(|table| format!("CREATE TABLE IF NOT EXISTS {table}")).to_vec();
-    all.push("CREATE INDEX IF NOT EXISTS tokens_by_expiry ON tokens(expires)".to_owned());
+/// Returns the statements that create the index and the triggers of the tables, unless they exist.
+pub(super) fn index_and_triggers() -> Vec<String> {
+    let mut all = vec!["CREATE INDEX IF NOT EXISTS tokens_by_expiry ON tokens(expires)".to_owned()];
     for (table, kind, key) in NOTED {
         for (event, row) in [("insert", "new"), ("update", "new"), ("delete", "old")] {
             all.push(format!(
@@ -182,7 +171,7 @@ impl Tables {
         let known = if is_same_copy { self.clone() } else { Tables::default() };
         let account = member.memory().open_account();
         // A session would wait for a leader after a restart. A plain reader does not.
-        let read = move || known.update(now, |sql| database.read_all(&account, sql));
+        let read = move || known.update(now, |sql| database.read_all(&account, sql, &[]));
         let tables = member.env().executor.blocking(read).await.ok_or(Failure::NotLeader)??;
         Ok(Some(Tables { store, version, ..tables }))
     }

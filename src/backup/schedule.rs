@@ -12,10 +12,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::member::rows::{FromRow, params};
+use crate::member::tables::{self, BACKUP_SCHEDULES};
 use crate::member::{Concern, Failure, Member, Session};
 use crate::raft::calls::CallError;
 use crate::raft::messages::Question;
-use crate::sqlite::{AllRows, Cancel, Value};
+use crate::sqlite::{Cancel, Value};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet, MemberInfo, NodeId, ReadLevel};
 use quire_base::{limits, millis};
 use quire_client::wire::{Schedule, ScheduleStatus, Text};
@@ -24,9 +26,6 @@ use super::job::{self, Job};
 use quire_backup::history::Witness;
 use quire_backup::{Place, destination};
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS backup_schedules(database TEXT, destination TEXT, \
-    every_ms INTEGER, keep INTEGER, succeeded_ms INTEGER DEFAULT 0, member INTEGER DEFAULT 0, \
-    error TEXT DEFAULT '', PRIMARY KEY(database, destination))";
 const ADD: &str = "INSERT INTO backup_schedules(database, destination, every_ms, keep) \
     VALUES(?1, ?2, ?3, ?4) ON CONFLICT DO UPDATE SET every_ms = ?3, keep = ?4";
 const REMOVE: &str = "DELETE FROM backup_schedules WHERE database = ?1 AND destination = ?2";
@@ -59,15 +58,6 @@ const RUN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Longest destination, and longest stored error, in bytes or characters.
 const TEXT_MAX: usize = 1000;
 
-fn integer(number: u64) -> Value {
-    Value::Integer(number.cast_signed())
-}
-
-/// Returns the primary key of a schedule's row.
-fn key(database: &Text, destination: &Text) -> Vec<Value> {
-    vec![Value::Text(database.clone()), Value::Text(destination.clone())]
-}
-
 /// Returns the schedules that write to the place `to`. Those with that very spelling come first.
 async fn find_at(schedules: Vec<ScheduleStatus>, to: &str) -> Vec<Schedule> {
     let destinations = schedules.iter().map(|it| it.schedule.destination.to_string()).collect();
@@ -78,38 +68,26 @@ async fn find_at(schedules: Vec<ScheduleStatus>, to: &str) -> Vec<Schedule> {
     found
 }
 
-/// Runs a statement on the node's own database. Returns the number of changed rows.
-async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<u64, Failure> {
+/// Runs one statement as a transaction of its own. Unlike [`tables::write`], it creates no table.
+async fn write(member: &Arc<Member>, sql: &str, params: Vec<Value>) -> Result<(), Failure> {
     let mut session = Session::new(member.clone(), member.open_system_database().await?);
-    Ok(session.exec(sql, params, &Cancel::default()).await?.changes)
+    session.exec(sql, params, &Cancel::default()).await.map(drop)
 }
 
 pub(crate) async fn read(
     member: &Arc<Member>,
     level: ReadLevel,
 ) -> Result<Vec<ScheduleStatus>, Failure> {
-    let Some(database) = member.find_database(&DatabaseName::system()) else {
-        return Ok(Vec::new());
-    };
-    let mut session = Session::new(member.clone(), database);
-    session.set_level(level);
-    match session.query(LIST, Vec::new(), &Cancel::default(), AllRows::default()).await {
-        Ok(answer) => Ok(answer.into_sink().0.iter().filter_map(|row| status(row)).collect()),
-        Err(Failure::Sql(error)) if error.is_no_table() => Ok(Vec::new()),
-        Err(failure) => Err(failure),
-    }
+    tables::read_at(member, level, LIST).await
 }
 
-fn status(row: &[Value]) -> Option<ScheduleStatus> {
-    let text = |at: usize| if let Value::Text(it) = row.get(at)? { Some(it.clone()) } else { None };
-    let number = |at: usize| match row.get(at)? {
-        Value::Integer(it) => Some(it.cast_unsigned()),
-        _ => None,
-    };
-    let database = text(0)?;
-    let destination = text(1)?;
-    let schedule = Schedule { database, destination, every_ms: number(2)?, keep: number(3)? };
-    Some(ScheduleStatus { schedule, succeeded_ms: number(4)?, member: number(5)?, error: text(6)? })
+impl FromRow for ScheduleStatus {
+    fn from_row(row: Vec<Value>) -> Option<ScheduleStatus> {
+        let (database, destination, every_ms, keep, succeeded_ms, member, error) =
+            FromRow::from_row(row)?;
+        let schedule = Schedule { database, destination, every_ms, keep };
+        Some(ScheduleStatus { schedule, succeeded_ms, member, error })
+    }
 }
 
 pub(crate) async fn list(member: &Arc<Member>) -> Result<Vec<ScheduleStatus>, Failure> {
@@ -155,9 +133,8 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
         }
     }
     let stored = stored.unwrap_or_else(|| destination::plain(to).as_str().into());
-    write(member, CREATE, Vec::new()).await?;
-    let params = [key(database, &stored), vec![integer(*every_ms), integer(*keep)]].concat();
-    write(member, ADD, params).await.map(drop)
+    write(member, &BACKUP_SCHEDULES.create_sql(), Vec::new()).await?;
+    write(member, ADD, params![database, stored, every_ms, keep]).await
 }
 
 /// True if `set` is a set, and `other` is another set within it or one of its databases.
@@ -221,7 +198,7 @@ pub(crate) async fn remove(
     let Some(found) = here.iter().find(|it| it.database == *database) else {
         return Err(Failure::Refused(format!("there is no schedule for {database} to {to}")));
     };
-    write(member, REMOVE, key(database, &found.destination)).await.map(drop)
+    write(member, REMOVE, params![database, found.destination]).await
 }
 
 /// Gives the new name of a database its schedules. Those of the old name stay, and wait. Under
@@ -230,8 +207,8 @@ pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result
     let has_name =
         |it: &ScheduleStatus| [Some(from), Some(to)].contains(&it.schedule.database.as_str());
     if list(member).await?.iter().any(has_name) {
-        write(member, COPY, vec![from.into(), to.into()]).await?;
-        write(member, RESET, vec![from.into(), to.into()]).await?;
+        write(member, COPY, params![from, to]).await?;
+        write(member, RESET, params![from, to]).await?;
     }
     Ok(())
 }
@@ -369,7 +346,7 @@ async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
     if !status.error.as_bytes().is_empty() {
         let Schedule { database, destination, .. } = &status.schedule;
         // The next look tries again.
-        let _ = write(member, FAILED, [key(database, destination), vec!["".into()]].concat()).await;
+        let _ = write(member, FAILED, params![database, destination, ""]).await;
     }
 }
 
@@ -461,16 +438,16 @@ async fn run(
     if holder(member, &status.schedule) != first_holder {
         return unnoted;
     }
-    let (sql, result) = match made_by {
-        Some(id) => (SUCCEEDED, vec![integer(began_ms), integer(id), error.into()]),
+    let (sql, row) = match made_by {
+        Some(id) => (SUCCEEDED, params![database, destination, began_ms, id, error]),
         None => {
             tracing::error!(
                 %database, %destination, error, "a scheduled backup failed on every member"
             );
-            (FAILED, vec![error.into()])
+            (FAILED, params![database, destination, error])
         }
     };
-    if let Err(error) = write(member, sql, [key(database, destination), result].concat()).await {
+    if let Err(error) = write(member, sql, row).await {
         tracing::warn!(%database, %destination, %error, "cannot note the result of a backup");
         return unnoted;
     }

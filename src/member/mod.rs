@@ -54,7 +54,7 @@ pub use session::Session;
 
 pub(crate) use archiving::{AppliedEnd, ArchiveKey, ArchiveState, Archiving, Parked};
 pub(crate) use concerns::{Concern, Concerns};
-pub(crate) use databases::{database, write};
+pub(crate) use databases::{database, rows, write};
 pub(crate) use description::Description;
 pub(crate) use disk_watch::DiskWatch;
 pub(crate) use health::{contacts::trouble as trouble_of_call, diagnosis};
@@ -62,6 +62,6 @@ pub(crate) use leader::STAMP_LEAD_MAX_MS;
 pub(crate) use shared::wait_durable;
 pub(crate) use system::{
     archives, builds, copies, database_settings, events, gate_commits, keys_off, lease_reads,
-    losses, naming, origins, read as read_system, replicas, supervisors,
+    losses, naming, origins, replicas, supervisors, tables,
 };
 use {disk_space::DiskSpace, leader::Leader, reads::Reads, shared::Shared};

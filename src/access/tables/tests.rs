@@ -4,6 +4,11 @@ use proptest::prelude::*;
 use rusqlite::types::ValueRef;
 
 use super::*;
+use crate::member::tables::{ACCESS, Table};
+
+fn schema() -> Vec<String> {
+    ACCESS.map(Table::create_sql).into_iter().chain(index_and_triggers()).collect()
+}
 
 /// The node's own database, with a count of the rows that were read from it.
 struct Stored {
@@ -93,8 +98,7 @@ fn a_revocation_counts_also_after_its_note_is_forgotten() {
 
 #[test]
 fn the_tables_of_an_earlier_build_are_read_whole_until_they_have_notes() {
-    let earlier = TABLES[..6].iter().map(|table| format!("CREATE TABLE {table};"));
-    let stored = Stored::with(&earlier.collect::<String>());
+    let stored = Stored::with(&schema()[..6].join(";"));
     stored.add_tokens("old", 2);
     let tables = stored.update(Tables::default(), 0);
     assert_eq!((tables.tokens.size(), tables.last_note), (2, None));

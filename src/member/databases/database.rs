@@ -20,7 +20,8 @@ use crate::sqlite::{
     RequestClock, SqlError, Surplus, TempSpace, TimeLimit, Value, View,
 };
 use quire_base::memory::Account;
-use quire_base::{DatabaseName, Env, Permission, ReadLevel, limits};
+use quire_base::{DatabaseId, DatabaseName, Env, Permission, ReadLevel, limits};
+use quire_client::wire::Text;
 use quire_config::Config;
 use quire_store::pages::{Removal, Store};
 
@@ -99,7 +100,10 @@ pub struct Database {
     pub(crate) requests_end: Mutex<Option<((&'static str, u64), i64)>>,
 }
 
-pub(crate) type CachedRows = Arc<[Vec<Value>]>;
+/// A row of the table of foreign keys that are off: `database`, `user`, `only_drops`, `expires`.
+pub(crate) type ForeignKeysRow = (DatabaseId, Text, i64, i64);
+
+type CachedRows = Arc<[ForeignKeysRow]>;
 
 type NextVersion = Shared<BoxFuture<'static, ()>>;
 
@@ -268,10 +272,7 @@ impl Database {
         let Ok(version) = self.store.snapshot_applied().and_then(|it| schema_cookie(&it)) else {
             return false;
         };
-        let read = || {
-            let find = format!("SELECT 1 FROM sqlite_schema WHERE name = '{}'", CONCURRENT_TABLE.0);
-            self.read_all(account, &find).map(|rows| !rows.is_empty())
-        };
+        let read = || self.has_table(account, CONCURRENT_TABLE.0);
         self.concurrency.is_default(version, read).unwrap_or(false)
     }
 
@@ -375,10 +376,11 @@ impl Database {
         &self,
         account: &Arc<Account>,
         sql: &str,
+        params: &[Value],
     ) -> Result<Vec<Vec<Value>>, SqlError> {
         let (reader, mut rows) = (self.reader(account, Permission::Admin)?, AllRows::default());
         let ran = reader.connection.execute(
-            Invocation::new(sql, &[], Surplus::Refused),
+            Invocation::new(sql, params, Surplus::Refused),
             Budget::Unlimited,
             &Cancel::default(),
             &mut rows,
@@ -388,6 +390,12 @@ impl Database {
             Err(error) if error.is_no_table() => Ok(Vec::new()),
             ran => ran.map(|_| rows.0),
         }
+    }
+
+    /// True if this member's copy has a table with this name.
+    pub(crate) fn has_table(&self, account: &Arc<Account>, name: &str) -> Result<bool, SqlError> {
+        let find = "SELECT 1 FROM sqlite_schema WHERE name = ?";
+        Ok(!self.read_all(account, find, &[name.into()])?.is_empty())
     }
 
     /// Takes back a connection that [`Database::own`] lent, and rolls back any open transaction.

@@ -1,6 +1,7 @@
 //! The databases of this member. `database` has the connections of one database, and `write` its
-//! write slot. `open` keeps the databases that were used lately. `catalog` creates, renames and drops
-//! databases, and `import` fills one from a file. `supervised` knows those that SQL may not write.
+//! write slot. `open` keeps the databases that were used lately. `catalog` creates, renames and
+//! drops databases, and `import` fills one from a file. `supervised` knows those that SQL may not
+//! write. `rows` gives Rust's types to the rows that the node reads for itself.
 
 mod catalog;
 mod concurrency;
@@ -8,6 +9,7 @@ pub(crate) mod database;
 pub(super) mod import;
 mod open;
 pub(super) mod queue;
+pub(crate) mod rows;
 pub(super) mod supervised;
 pub(crate) mod write;
 
@@ -19,13 +21,14 @@ use super::executor::SqlExecutor;
 use super::shared::resolve;
 use super::{DiskSpace, Failure, Leader, Reads, Shared};
 use crate::raft::command;
-use crate::sqlite::{Cancel, RequestClock, TempSpace};
+use crate::sqlite::{Cancel, RequestClock, TempSpace, Value};
 use database::Database;
 use open::OpenDatabases;
 use queue::Writer;
 use quire_base::memory::Account;
 use quire_base::{DatabaseName, Freshness, limits};
 use quire_store::pages::{PAGE_SIZE, Resolution, Store};
+use rows::FromRow;
 use write::{SlotGuard, SlotUse};
 
 pub(crate) struct Databases {
@@ -149,6 +152,18 @@ impl Databases {
             true => Err(Failure::NotLeader),
             false => Ok(database),
         }
+    }
+
+    /// Runs [`Database::read_all`] on a thread that may block. Leaves out rows that do not fit `T`.
+    pub(crate) async fn read_rows<T: FromRow>(
+        &self,
+        database: Arc<Database>,
+        sql: &'static str,
+        params: Vec<Value>,
+    ) -> Result<Vec<T>, Failure> {
+        let account = self.shared.memory.open_account();
+        let read = move || database.read_all(&account, sql, &params).map(rows::decode);
+        Ok(self.shared.env.executor.blocking(read).await.ok_or(Failure::NotLeader)??)
     }
 
     /// Takes the write slot for the node itself, and waits until no version is pending.

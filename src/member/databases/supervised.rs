@@ -11,11 +11,8 @@ use rusqlite::ffi;
 
 use super::Databases;
 use crate::member::Failure;
-use crate::sqlite::{SqlError, Value};
+use crate::sqlite::SqlError;
 use quire_base::DatabaseName;
-
-pub(crate) const CREATE: &str = "CREATE TABLE IF NOT EXISTS supervised(database TEXT PRIMARY KEY, \
-    supervisor INTEGER, machine TEXT, since_ms INTEGER, alert TEXT)";
 
 const READ: &str = "SELECT database, supervisor, machine, since_ms, alert FROM supervised";
 
@@ -57,10 +54,8 @@ impl Databases {
     /// The digest is taken first, so the rows are at least as new.
     async fn read_supervisions(&self, digest: u128) -> Result<Supervisions, Failure> {
         let system = self.find_database(&SYSTEM).ok_or(Failure::NotLeader)?;
-        let account = self.shared.memory.open_account();
-        let read = move || system.read_all(&account, READ);
-        let rows = self.shared.env.executor.blocking(read).await.ok_or(Failure::NotLeader)??;
-        let rows: Supervisions = Arc::new(rows.iter().filter_map(|row| parse(row)).collect());
+        let rows = self.read_rows(system, READ, Vec::new()).await?;
+        let rows: Supervisions = Arc::new(rows.into_iter().map(parse).collect());
         *self.supervised.0.lock() = (digest, rows.clone());
         Ok(rows)
     }
@@ -78,32 +73,26 @@ impl Databases {
     }
 }
 
-fn parse(row: &[Value]) -> Option<(String, Supervision)> {
-    use Value::{Integer, Text};
-    let [Text(name), supervisor, machine, since_ms, alert] = row else { return None };
-    let primary = match (supervisor, machine, since_ms) {
-        (Integer(supervisor), Text(machine), Integer(since_ms)) => Some(Primary {
-            supervisor: supervisor.cast_unsigned(),
-            machine: machine.to_string(),
-            since_ms: since_ms.cast_unsigned(),
-        }),
-        _ => None,
-    };
-    let alert = if let Text(alert) = alert { Some(alert.to_string()) } else { None };
-    Some((name.to_string(), Supervision { primary, alert }))
+/// The columns of [`READ`].
+type Row = (String, Option<u64>, Option<String>, Option<u64>, Option<String>);
+
+fn parse((name, supervisor, machine, since_ms, alert): Row) -> (String, Supervision) {
+    let primary =
+        || Some(Primary { supervisor: supervisor?, machine: machine?, since_ms: since_ms? });
+    (name, Supervision { primary: primary(), alert })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::system::tests::{open_sample, rows};
+    use crate::member::tables::SUPERVISED;
+    use crate::member::tables::tests::{open_sample, query};
 
     #[test]
     fn the_stored_sample_is_read() {
-        let connection = open_sample("supervised-1.sql");
-        connection.execute_batch(CREATE).unwrap();
+        let connection = open_sample("supervised-1.sql", &[SUPERVISED]);
         let read: BTreeMap<_, _> =
-            rows(&connection, READ).iter().flat_map(|it| parse(it)).collect();
+            query(&connection, READ, Vec::new()).into_iter().map(parse).collect();
 
         let machine = "web-1".to_owned();
         let primary = Primary { supervisor: u64::MAX - 6, machine, since_ms: 1_799_530_200_000 };

@@ -12,23 +12,17 @@ use std::sync::Arc;
 
 use tokio::sync::MutexGuard;
 
-use crate::member::{Failure, Member, Session};
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::member::rows::{FromRow, params};
+use crate::member::{Failure, Member};
+use crate::sqlite::{BatchStatement, Value};
 use quire_base::{DatabaseId, DatabaseName, limits};
 
-use super::{read, write};
+use super::tables::{
+    self, ARCHIVE_INTERVALS, ARCHIVE_RULES, ARCHIVE_STARTS, ARCHIVES, ARCHIVES_OFF, ENCRYPTION,
+    statement,
+};
 pub(crate) use intervals::{EVERY_MIN, Intervals};
 pub(crate) use rules::{Rules, Target};
-
-const ARCHIVES: &str = "CREATE TABLE IF NOT EXISTS archives(id INTEGER, destination TEXT, \
-    database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";
-const OFF: &str = "CREATE TABLE IF NOT EXISTS archives_off(id INTEGER, destination TEXT, \
-    database TEXT, keep_ms INTEGER, since INTEGER, PRIMARY KEY(id, destination))";
-const RULES: &str = "CREATE TABLE IF NOT EXISTS archive_rules(pattern TEXT PRIMARY KEY, \
-    destination TEXT, keep_ms INTEGER)";
-const STARTS: &str = "CREATE TABLE IF NOT EXISTS archive_starts(id INTEGER, destination TEXT, \
-    since INTEGER, cluster TEXT, PRIMARY KEY(id, destination))";
-const ENCRYPTION: &str = "CREATE TABLE IF NOT EXISTS encryption(recipients TEXT)";
 
 /// The node's own database is archived to each destination, for the longest time that is kept there.
 const PUT: &str = "INSERT INTO archives VALUES(?1, ?2, ?3, ?4, ?5), (?6, ?2, '_quire', ?4, ?5) \
@@ -43,6 +37,9 @@ const LIMIT_WAITING: &str = "DELETE FROM archive_rules WHERE rowid IN (SELECT ro
     FROM archive_rules WHERE destination IS NOT NULL AND pattern NOT GLOB '*[*]' \
     ORDER BY rowid DESC LIMIT -1 OFFSET ?)";
 
+const FIND_START: &str =
+    "SELECT 1 FROM archive_starts WHERE id = ? AND destination = ? AND since = ? AND cluster = ?";
+
 /// Edits in one transaction.
 const EDITS_MAX: usize = 1000;
 
@@ -55,6 +52,13 @@ pub(crate) struct Archive {
     pub keep_ms: u64,
     /// Index of the log after the last entry that was applied when the archive was turned on.
     pub since: u64,
+}
+
+impl FromRow for Archive {
+    fn from_row(row: Vec<Value>) -> Option<Archive> {
+        let (id, destination, database, keep_ms, since) = FromRow::from_row(row)?;
+        Some(Archive { id, destination, database, keep_ms, since })
+    }
 }
 
 impl Archive {
@@ -133,18 +137,11 @@ impl Edit {
     fn statements(self, system: DatabaseId, since: u64) -> Vec<BatchStatement> {
         match self {
             Edit::Put { id, database, target } => {
-                let row = vec![
-                    integer(id),
-                    target.destination.into(),
-                    database.into(),
-                    integer(target.keep_ms),
-                    integer(since),
-                    integer(system),
-                ];
+                let row = params![id, target.destination, database, target.keep_ms, since, system];
                 vec![statement(PUT, row)]
             }
             Edit::Remove { id, destination } => {
-                let key = vec![integer(id), destination.into()];
+                let key = params![id, destination];
                 vec![
                     statement("DELETE FROM archives WHERE id = ? AND destination = ?", key.clone()),
                     statement("DELETE FROM archive_starts WHERE id = ? AND destination = ?", key),
@@ -153,105 +150,65 @@ impl Edit {
             Edit::TurnOff { id, destination } => {
                 let copy = "REPLACE INTO archives_off SELECT id, destination, database, keep_ms, \
                     since FROM archives WHERE id = ? AND destination = ?";
-                let key = vec![integer(id), destination.as_str().into()];
-                let mut statements = vec![statement(OFF, Vec::new()), statement(copy, key)];
+                let create = statement(&ARCHIVES_OFF.create_sql(), Vec::new());
+                let mut statements = vec![create, statement(copy, params![id, destination])];
                 statements.extend(Edit::Remove { id, destination }.statements(system, since));
                 statements
             }
             Edit::Forget { id, destination } => {
                 let delete = "DELETE FROM archives_off WHERE id = ? AND destination = ?";
-                vec![statement(delete, vec![integer(id), destination.into()])]
+                vec![statement(delete, params![id, destination])]
             }
             Edit::Rename { id, database } => {
                 let rename = "UPDATE archives SET database = ? WHERE id = ?";
-                vec![
-                    intervals::rename(id, &database),
-                    statement(rename, vec![database.into(), integer(id)]),
-                ]
+                vec![intervals::rename(id, &database), statement(rename, params![database, id])]
             }
             Edit::PutRule { pattern, target } => {
                 let row = match target {
-                    Some(it) => vec![pattern.into(), it.destination.into(), integer(it.keep_ms)],
+                    Some(it) => params![pattern, it.destination, it.keep_ms],
                     None => vec![pattern.into(), Value::Null, Value::Null],
                 };
                 vec![
                     statement("REPLACE INTO archive_rules VALUES(?, ?, ?)", row),
-                    statement(LIMIT_WAITING, vec![integer(limits::ARCHIVES_MAX as u64)]),
+                    statement(LIMIT_WAITING, params![limits::ARCHIVES_MAX as u64]),
                 ]
             }
             Edit::RemoveRule { pattern } => {
-                vec![statement("DELETE FROM archive_rules WHERE pattern = ?", vec![pattern.into()])]
+                vec![statement("DELETE FROM archive_rules WHERE pattern = ?", params![pattern])]
             }
             Edit::PutInterval { pattern, every_ms } => intervals::put(&pattern, every_ms),
             Edit::BeginAgain { destination } => {
-                let values = vec![integer(since), destination.into()];
-                vec![
-                    statement(
-                        "UPDATE archives SET since = ? WHERE destination = ?",
-                        values.clone(),
-                    ),
-                    statement("UPDATE archive_starts SET since = ? WHERE destination = ?", values),
-                ]
+                let update = |table| format!("UPDATE {table} SET since = ? WHERE destination = ?");
+                let updates = ["archives", "archive_starts"].map(update);
+                updates.map(|sql| statement(&sql, params![since, destination])).into()
             }
             Edit::ShortenSystem { destination } => {
-                vec![statement(SHORTEN_SYSTEM, vec![destination.into(), integer(system)])]
+                vec![statement(SHORTEN_SYSTEM, params![destination, system])]
             }
         }
     }
 }
 
-fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
-    BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: true }
-}
-
-fn integer(number: u64) -> Value {
-    Value::Integer(number.cast_signed())
-}
-
 /// Reads this member's copy, ordered by id.
 pub(crate) async fn list(member: &Member) -> Result<Vec<Archive>, Failure> {
-    Ok(archives_in(read(member, "SELECT * FROM archives ORDER BY 1, 2".to_owned()).await?))
+    tables::read(member, "SELECT * FROM archives ORDER BY 1, 2", Vec::new()).await
 }
 
 /// Like [`list`], for the archives that were turned off, as they were then.
 pub(crate) async fn list_off(member: &Member) -> Result<Vec<Archive>, Failure> {
-    Ok(archives_in(read(member, "SELECT * FROM archives_off ORDER BY 1, 2".to_owned()).await?))
-}
-
-fn archives_in(rows: Vec<Vec<Value>>) -> Vec<Archive> {
-    use Value::{Integer, Text};
-    let archive = |row: Vec<Value>| match &row[..] {
-        [Integer(id), Text(destination), Text(database), Integer(keep), Integer(since), ..] => {
-            Some(Archive {
-                id: id.cast_unsigned(),
-                destination: destination.to_string(),
-                database: database.to_string(),
-                keep_ms: keep.cast_unsigned(),
-                since: since.cast_unsigned(),
-            })
-        }
-        _ => None,
-    };
-    rows.into_iter().filter_map(archive).collect()
+    tables::read(member, "SELECT * FROM archives_off ORDER BY 1, 2", Vec::new()).await
 }
 
 /// Reads this member's copy.
 pub(crate) async fn rules(member: &Member) -> Result<Rules, Failure> {
-    Ok(rules_in(read(member, "SELECT * FROM archive_rules".to_owned()).await?))
+    Ok(rules_in(tables::read(member, "SELECT * FROM archive_rules", Vec::new()).await?))
 }
 
-fn rules_in(rows: Vec<Vec<Value>>) -> Rules {
-    use Value::{Integer, Text};
-    let rule = |row: Vec<Value>| match &row[..] {
-        [Text(pattern), Text(destination), Integer(keep_ms), ..] => {
-            let destination = destination.to_string();
-            let target = Target { destination, keep_ms: keep_ms.cast_unsigned() };
-            Some((pattern.to_string(), Some(target)))
-        }
-        [Text(pattern), ..] => Some((pattern.to_string(), None)),
-        _ => None,
+fn rules_in(rows: Vec<(String, Option<String>, Option<u64>)>) -> Rules {
+    let target = |destination: Option<String>, keep_ms: Option<u64>| {
+        Some(Target { destination: destination?, keep_ms: keep_ms? })
     };
-    Rules(rows.into_iter().filter_map(rule).collect())
+    Rules(rows.into_iter().map(|(pattern, to, keep_ms)| (pattern, target(to, keep_ms))).collect())
 }
 
 /// On the leader: the archives and the rules, which only the holder of this can change. Otherwise
@@ -290,16 +247,16 @@ impl<'a> Settings<'a> {
         let member = self.member;
         let mut edits = edits.into_iter();
         while !edits.as_slice().is_empty() {
-            let mut session = Session::new(member.clone(), member.open_system_database().await?);
+            // The statements need the id of the node's own database, so it must exist first.
+            member.open_system_database().await?;
             let system = member.existing(&DatabaseName::system()).await?.id();
             let since = member.core().applied_index().unwrap_or(0) + 1;
 
-            let tables = [ARCHIVES, RULES, STARTS, intervals::CREATE]
-                .map(|create| statement(create, Vec::new()));
+            let needed = [ARCHIVES, ARCHIVE_RULES, ARCHIVE_STARTS, ARCHIVE_INTERVALS];
             let changes =
                 edits.by_ref().take(EDITS_MAX).flat_map(|it| it.statements(system, since));
-            let statements = tables.into_iter().chain(changes).collect();
-            session.batch(statements, &Cancel::default(), AllRows::default()).await?;
+            let changes = changes.collect();
+            tables::write(member, &needed, changes).await?;
         }
         Ok(())
     }
@@ -430,9 +387,7 @@ pub(crate) async fn has_started(
     archive: &Archive,
     cluster: &str,
 ) -> Result<bool, Failure> {
-    let sql = format!("SELECT * FROM archive_starts WHERE id = {}", archive.id);
-    let start = start_row(archive, cluster);
-    Ok(read(member, sql).await?.iter().any(|row| row.starts_with(&start)))
+    tables::exists(member, FIND_START, start_row(archive, cluster)).await
 }
 
 /// On the leader.
@@ -444,50 +399,50 @@ pub(crate) async fn note_start(
     // The archive may have been turned off meanwhile.
     let replace = "REPLACE INTO archive_starts SELECT id, destination, since, ?4 FROM archives \
         WHERE id = ?1 AND destination = ?2 AND since = ?3";
-    write(member, STARTS, replace, start_row(archive, cluster)).await
+    ARCHIVE_STARTS.write(member, replace, start_row(archive, cluster)).await
 }
 
 fn start_row(archive: &Archive, cluster: &str) -> Vec<Value> {
-    let destination = archive.destination.as_str().into();
-    vec![integer(archive.id), destination, integer(archive.since), cluster.into()]
+    params![archive.id, archive.destination, archive.since, cluster]
 }
 
 /// Returns the public keys for which the members encrypt backups and archives.
 pub(crate) async fn recipients(member: &Member) -> Result<Vec<String>, Failure> {
-    Ok(match &read(member, "SELECT recipients FROM encryption".to_owned()).await?.concat()[..] {
-        [Value::Text(keys)] => keys.to_string().split_whitespace().map(str::to_owned).collect(),
-        _ => Vec::new(),
-    })
+    let keys: Option<String> =
+        tables::read_one(member, "SELECT recipients FROM encryption", Vec::new()).await?;
+    Ok(keys.unwrap_or_default().split_whitespace().map(str::to_owned).collect())
 }
 
 /// On the leader.
 pub(crate) async fn set_recipients(member: &Arc<Member>, keys: &[String]) -> Result<(), Failure> {
     let replace = "REPLACE INTO encryption(rowid, recipients) VALUES(1, ?)";
-    write(member, ENCRYPTION, replace, vec![keys.join(" ").into()]).await
+    ENCRYPTION.write(member, replace, params![keys.join(" ")]).await
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{open_sample, rows};
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     /// A leader finds the settings that a leader of 0.16 has stored.
     #[test]
     fn the_stored_sample_is_read() {
-        let connection = open_sample("archive-rules-1.sql");
-        connection.execute_batch(&format!("{RULES}; {STARTS}; {OFF}")).unwrap();
+        let connection =
+            open_sample("archive-rules-1.sql", &[ARCHIVE_RULES, ARCHIVE_STARTS, ARCHIVES_OFF]);
 
         let destination = "s3://bucket/quire".to_owned();
         let keep_ms = 2_592_000_000;
         let shop = Archive { id: 4, destination, database: "shop".to_owned(), keep_ms, since: 9 };
-        let rules = rules_in(rows(&connection, "SELECT * FROM archive_rules"));
+        let rules = rules_in(query(&connection, "SELECT * FROM archive_rules", Vec::new()));
         assert_eq!(rules.target_of("shop"), Some(&shop.target()));
         assert_eq!(rules.target_of("scratch"), None);
-        assert_eq!(
-            rows(&connection, "SELECT * FROM archive_starts"),
-            [start_row(&shop, "3af0bf3e3249e19a")]
-        );
+        let starts =
+            |cluster| query::<i64>(&connection, FIND_START, start_row(&shop, cluster)).len();
+        assert_eq!(["3af0bf3e3249e19a", "91c2aa0d5be7f310"].map(starts), [1, 0]);
         let scratch = Archive { id: 7, database: "scratch".to_owned(), ..shop };
-        assert_eq!(archives_in(rows(&connection, "SELECT * FROM archives_off")), [scratch]);
+        assert_eq!(
+            query::<Archive>(&connection, "SELECT * FROM archives_off", Vec::new()),
+            [scratch]
+        );
     }
 }

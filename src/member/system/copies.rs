@@ -7,13 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::sqlite::Value;
 use quire_base::ReadLevel;
 
-use super::{read, write};
+use super::tables::{COPIED, exists};
+use crate::member::rows::params;
 use crate::member::{Failure, Member};
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS copied(noticed INTEGER)";
 const FIND: &str = "SELECT 1 FROM copied";
 
 /// One of these finds a row if the cluster writes to a destination, or will for a new database.
@@ -28,8 +27,8 @@ const RECORD_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// On the leader.
 pub(crate) async fn record(member: &Arc<Member>) -> Result<(), Failure> {
-    let now = Value::Integer(member.env().clock.unix().as_secs().cast_signed());
-    write(member, CREATE, "REPLACE INTO copied(rowid, noticed) VALUES(1, ?)", vec![now]).await
+    let now = member.env().clock.unix().as_secs();
+    COPIED.write(member, "REPLACE INTO copied(rowid, noticed) VALUES(1, ?)", params![now]).await
 }
 
 /// On the leader: removes the record. Returns false if there was none.
@@ -41,7 +40,7 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
     })?;
     let was_recorded = is_recorded(member).await?;
     if was_recorded {
-        write(member, CREATE, "DELETE FROM copied", Vec::new()).await?;
+        COPIED.write(member, "DELETE FROM copied", Vec::new()).await?;
     }
     Ok(was_recorded)
 }
@@ -61,7 +60,7 @@ pub(crate) async fn holds_files(member: &Member) -> Result<bool, Failure> {
         return Ok(false);
     }
     for sql in DESTINATIONS {
-        if !read(member, sql.to_owned()).await?.is_empty() {
+        if exists(member, sql, Vec::new()).await? {
             return Ok(true);
         }
     }
@@ -69,18 +68,17 @@ pub(crate) async fn holds_files(member: &Member) -> Result<bool, Failure> {
 }
 
 async fn is_recorded(member: &Member) -> Result<bool, Failure> {
-    Ok(!read(member, FIND.to_owned()).await?.is_empty())
+    exists(member, FIND, Vec::new()).await
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{open_sample, rows};
     use super::*;
+    use crate::member::tables::tests::{open_sample, query};
 
     #[test]
     fn the_stored_record_is_read() {
-        let connection = open_sample("descent-1.sql");
-        connection.execute_batch(CREATE).unwrap();
-        assert_eq!(rows(&connection, FIND), [[Value::Integer(1)]]);
+        let connection = open_sample("descent-1.sql", &[COPIED]);
+        assert_eq!(query::<i64>(&connection, FIND, Vec::new()), [1]);
     }
 }

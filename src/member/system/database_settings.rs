@@ -24,13 +24,9 @@ pub(crate) async fn read(member: &Arc<Member>, name: &DatabaseName) -> Result<Se
     let reader = member.clone();
     let read = move || -> Result<Settings, SqlError> {
         let account = reader.memory().open_account();
-        let has_table = |table: &str| {
-            let find = format!("SELECT 1 FROM sqlite_schema WHERE name = '{table}'");
-            database.read_all(&account, &find).map(|rows| !rows.is_empty())
-        };
         Ok(Settings {
-            concurrent: has_table(CONCURRENT_TABLE.0)?,
-            changes: has_table(CHANGES_TABLES[0].0)?,
+            concurrent: database.has_table(&account, CONCURRENT_TABLE.0)?,
+            changes: database.has_table(&account, CHANGES_TABLES[0].0)?,
             reads: lease_reads::level_of(&reader, &database)?.name().to_owned(),
             replicas,
         })

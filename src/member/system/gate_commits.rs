@@ -13,8 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
+use super::tables::{self, GATE_COMMITS};
+use crate::member::rows::params;
 use crate::member::{Failure, Member};
-use crate::sqlite::Value;
 use quire_base::DatabaseId;
 use quire_base::limits::COMMIT_TIMEOUT;
 use quire_store::pages::{Resolution, Store};
@@ -22,8 +23,7 @@ use quire_store::pages::{Resolution, Store};
 /// The token by which a gate tells its connections from those that other members pass on.
 pub(crate) const TOKEN: &str = "schema-gate";
 
-const CREATE: &str =
-    "CREATE TABLE IF NOT EXISTS gate_commits(database INTEGER PRIMARY KEY, version INTEGER)";
+const READ: &str = "SELECT * FROM gate_commits";
 
 /// Commits that wait for their note. Those after a client's commit wait for ever.
 const UNNOTED_MAX: usize = 64;
@@ -100,7 +100,7 @@ pub(super) async fn note_import(member: &Arc<Member>, import: &Store) -> Result<
     gone.retain(|id| member.catalog().by_id(*id).is_none());
     if !gone.is_empty() {
         let remove = "DELETE FROM gate_commits WHERE database IN (SELECT value FROM json_each(?))";
-        super::write(member, CREATE, remove, vec![format!("{gone:?}").into()]).await?;
+        GATE_COMMITS.write(member, remove, params![format!("{gone:?}")]).await?;
     }
     write(member, import.id(), import.applied().version).await
 }
@@ -122,34 +122,26 @@ impl Proof {
 }
 
 async fn write(member: &Arc<Member>, database: DatabaseId, version: u64) -> Result<(), Failure> {
-    let row = [database, version].map(|it| Value::Integer(it.cast_signed()));
-    super::write(member, CREATE, "REPLACE INTO gate_commits VALUES(?, ?)", row.into()).await
+    GATE_COMMITS
+        .write(member, "REPLACE INTO gate_commits VALUES(?, ?)", params![database, version])
+        .await
 }
 
 async fn read(member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
-    Ok(versions_in(super::read(member, "SELECT * FROM gate_commits".to_owned()).await?))
-}
-
-fn versions_in(rows: Vec<Vec<Value>>) -> BTreeMap<DatabaseId, u64> {
-    let pair = |row: Vec<Value>| match row[..] {
-        [Value::Integer(database), Value::Integer(version), ..] => {
-            Some((database.cast_unsigned(), version.cast_unsigned()))
-        }
-        _ => None,
-    };
-    rows.into_iter().filter_map(pair).collect()
+    let rows: Vec<(DatabaseId, u64)> = tables::read(member, READ, Vec::new()).await?;
+    Ok(rows.into_iter().collect())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{open_sample, rows};
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     #[test]
     fn the_stored_sample_is_read() {
-        let connection = open_sample("gate-commits-1.sql");
-        connection.execute_batch(CREATE).unwrap();
-        let proof = Proof(versions_in(rows(&connection, "SELECT * FROM gate_commits")));
+        let connection = open_sample("gate-commits-1.sql", &[GATE_COMMITS]);
+        let rows: Vec<(DatabaseId, u64)> = query(&connection, READ, Vec::new());
+        let proof = Proof(rows.into_iter().collect());
         let asked = [(4, 7), (4, 8), (9, 0), (9, 1)];
         assert_eq!(
             asked.map(|(id, version)| proof.covers(id, version)),

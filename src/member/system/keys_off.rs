@@ -9,10 +9,12 @@ mod new_tables;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::database::{CachedRows, Database};
-use crate::member::{Failure, Member, Session};
+use super::tables::{self, FOREIGN_KEYS_NEW_TABLES, FOREIGN_KEYS_OFF, statement};
+use crate::member::database::{Database, ForeignKeysRow};
+use crate::member::rows::params;
+use crate::member::{Failure, Member};
 use crate::sqlite::connection::foreign_keys::NameHash;
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::sqlite::{BatchStatement, Value};
 use quire_base::{DatabaseId, DatabaseName};
 
 pub(crate) use new_tables::NEW_TABLES_MAX;
@@ -28,9 +30,6 @@ const RENEW_AFTER: Duration = Duration::from_secs(60);
 /// time or a lone ON removes.
 const OWN_ROWS_MAX: i64 = 1024;
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS foreign_keys_off(\
-    database INTEGER, user TEXT, only_drops INTEGER, session INTEGER, expires INTEGER, \
-    PRIMARY KEY(database, user, only_drops, session))";
 const READ: &str = "SELECT database, user, only_drops, expires FROM foreign_keys_off";
 const EXPIRE: &str = "DELETE FROM foreign_keys_off WHERE expires <= ?1";
 
@@ -77,7 +76,7 @@ pub(crate) struct KeysOff<'a> {
 }
 
 /// Returns the rows of all users, or `None` if there is none. Reads them only after a change.
-async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure> {
+async fn rows(member: &Member) -> Result<Option<Arc<[ForeignKeysRow]>>, Failure> {
     let Some(system) = member.find_database(&DatabaseName::system()) else { return Ok(None) };
 
     // The version is taken first, so the rows are at least as new.
@@ -86,7 +85,8 @@ async fn rows(member: &Member) -> Result<Option<CachedRows>, Failure> {
     let rows = match cached {
         Some((cached_version, rows)) if cached_version == version => rows,
         _ => {
-            let rows: CachedRows = Box::pin(super::read(member, READ.to_owned())).await?.into();
+            let read = tables::read::<ForeignKeysRow>(member, READ, Vec::new());
+            let rows: Arc<[_]> = Box::pin(read).await?.into();
             *system.keys_off.lock() = Some((version, rows.clone()));
             rows
         }
@@ -168,7 +168,7 @@ impl KeysOff<'_> {
     }
 
     /// True if one of the user's rows causes `doubt` for longer than this time.
-    fn lasts(&self, rows: &[Vec<Value>], doubt: Doubt, longer_than: Duration) -> bool {
+    fn lasts(&self, rows: &[ForeignKeysRow], doubt: Doubt, longer_than: Duration) -> bool {
         let time = self.time_in(longer_than);
         rows.iter().any(|row| doubt_of(row, self.database_id(), self.user, time) == Some(doubt))
     }
@@ -179,7 +179,7 @@ impl KeysOff<'_> {
     }
 
     fn statement(&self, sql: &str, values: &[i64]) -> BatchStatement {
-        let mut params = vec![Value::Integer(self.database_id().cast_signed()), self.user.into()];
+        let mut params = params![self.database_id(), self.user];
         params.extend(values.iter().copied().map(Value::Integer));
         statement(sql, params)
     }
@@ -189,64 +189,42 @@ impl KeysOff<'_> {
         if statements.is_empty() {
             return Ok(());
         }
-        let now = Value::Integer(self.time_in(Duration::ZERO));
-        let mut batch = vec![
-            statement(CREATE, Vec::new()),
-            statement(EXPIRE, vec![now.clone()]),
-            statement(new_tables::CREATE, Vec::new()),
-            statement(new_tables::EXPIRE, vec![now]),
-        ];
+        let now = self.time_in(Duration::ZERO);
+        let mut batch =
+            vec![statement(EXPIRE, params![now]), statement(new_tables::EXPIRE, params![now])];
         batch.extend(statements);
-
-        let system = self.member.open_system_database().await?;
-        let mut session = Session::new(self.member.clone(), system);
-        session.batch(batch, &Cancel::default(), AllRows::default()).await.map(drop)
+        tables::write(self.member, &[FOREIGN_KEYS_OFF, FOREIGN_KEYS_NEW_TABLES], batch).await
     }
 }
 
 /// Returns the doubt that a row of [`READ`] causes for this user at `time`, in seconds since 1970.
-fn doubt_of(row: &[Value], database: DatabaseId, user: &str, time: i64) -> Option<Doubt> {
-    use Value::{Integer, Text};
-
-    let [Integer(its_database), Text(its_user), Integer(only_drops), Integer(expires)] = row else {
-        return None;
-    };
-    let is_own = its_database.cast_unsigned() == database && its_user.as_str() == Some(user);
+fn doubt_of(row: &ForeignKeysRow, database: DatabaseId, user: &str, time: i64) -> Option<Doubt> {
+    let (its_database, its_user, only_drops, expires) = row;
+    let is_own = *its_database == database && its_user.as_str() == Some(user);
     if !is_own || *expires <= time {
         return None;
     }
     Doubt::WIDEST_FIRST.into_iter().find(|doubt| doubt.code() == *only_drops)
 }
 
-fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
-    BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: true }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     /// When the sample's rows were written.
     const WRITTEN: i64 = 1_798_635_000;
 
     fn doubts(connection: &rusqlite::Connection, user: &str, time: i64) -> Vec<Doubt> {
-        let mut read = connection.prepare(READ).unwrap();
-        let rows = read.query_map([], |row| {
-            let user: String = row.get(1)?;
-            let number = |column| row.get(column).map(Value::Integer);
-            Ok([number(0)?, user.into(), number(2)?, number(3)?])
-        });
-        rows.unwrap().filter_map(|row| doubt_of(&row.unwrap(), 7, user, time)).collect()
+        let rows: Vec<ForeignKeysRow> = query(connection, READ, Vec::new());
+        rows.iter().filter_map(|row| doubt_of(row, 7, user, time)).collect()
     }
 
     /// A leader finds the rows that a leader of 0.16 has stored. They count for ten minutes, and
     /// only for their user and database.
     #[test]
     fn the_stored_sample_counts_until_it_expires() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../cluster-tests/data/foreign-keys-off-1.sql");
-        connection.execute_batch(sample).unwrap();
-        connection.execute_batch(CREATE).unwrap();
+        let connection = open_sample("foreign-keys-off-1.sql", &[FOREIGN_KEYS_OFF]);
         let end = WRITTEN + DOUBT_MAX.as_secs().cast_signed();
 
         assert_eq!(doubts(&connection, "deploy", end - 1), [Doubt::Writes]);
@@ -261,9 +239,7 @@ mod tests {
     /// A leader finds the rebuild that an earlier leader has stored.
     #[test]
     fn the_second_sample_has_a_rebuild() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../cluster-tests/data/foreign-keys-off-2.sql");
-        connection.execute_batch(sample).unwrap();
+        let connection = open_sample("foreign-keys-off-2.sql", &[FOREIGN_KEYS_OFF]);
         assert_eq!(doubts(&connection, "deploy", WRITTEN), [Doubt::Rebuild]);
     }
 }

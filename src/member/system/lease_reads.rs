@@ -5,12 +5,14 @@
 
 use std::sync::{Arc, LazyLock};
 
+use super::tables::LEASE_READS;
 use crate::member::database::Database;
+use crate::member::rows::{ToParam as _, params};
 use crate::member::{Failure, Member};
-use crate::sqlite::{SqlError, Value};
-use quire_base::{DatabaseId, DatabaseName, ReadLevel};
+use crate::sqlite::SqlError;
+use quire_base::{DatabaseName, ReadLevel};
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS lease_reads(database INTEGER PRIMARY KEY)";
+const FIND: &str = "SELECT 1 FROM lease_reads WHERE database = ?";
 
 static SYSTEM: LazyLock<DatabaseName> = LazyLock::new(DatabaseName::system);
 
@@ -26,15 +28,12 @@ pub(crate) fn level_of(member: &Member, database: &Database) -> Result<ReadLevel
         return Ok(level);
     }
     let Some(system) = member.find_database(&SYSTEM) else { return Ok(ReadLevel::Linearizable) };
-    let rows = system.read_all(&member.memory().open_account(), &find(database.store().id()))?;
+    let id = database.store().id().to_param();
+    let rows = system.read_all(&member.memory().open_account(), FIND, &[id])?;
 
     let level = if rows.is_empty() { ReadLevel::Linearizable } else { ReadLevel::Lease };
     *database.read_level.lock() = Some((version, level));
     Ok(level)
-}
-
-fn find(id: DatabaseId) -> String {
-    format!("SELECT 1 FROM lease_reads WHERE database = {}", id.cast_signed())
 }
 
 /// On the leader: makes `lease` the level of a database.
@@ -48,19 +47,18 @@ pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Resul
 
 async fn change(member: &Arc<Member>, name: &DatabaseName, sql: &str) -> Result<(), Failure> {
     let id = member.existing(name).await?.id();
-    super::write(member, CREATE, sql, vec![Value::Integer(id.cast_signed())]).await
+    LEASE_READS.write(member, sql, params![id]).await
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::member::tables::tests::{open_sample, query};
 
     #[test]
     fn the_stored_sample_has_one_database() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../cluster-tests/data/lease-reads-1.sql");
-        connection.execute_batch(&format!("{sample}{CREATE}")).unwrap();
-        let is_on = |id| connection.prepare(&find(id)).unwrap().exists([]).unwrap();
+        let connection = open_sample("lease-reads-1.sql", &[LEASE_READS]);
+        let is_on = |id: u64| !query::<i64>(&connection, FIND, params![id]).is_empty();
         assert_eq!([is_on(7), is_on(8)], [true, false]);
     }
 }

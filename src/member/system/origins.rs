@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::tables::{self, ORIGINS};
+use crate::member::rows::params;
 use crate::member::{Failure, Member};
-use crate::sqlite::Value;
 use quire_backup::history::Origin;
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
@@ -22,11 +23,12 @@ const MARK_BYTES_MAX: usize = 256;
 /// The rows of dropped databases are removed when there are this many more than of the others.
 const SURPLUS_MAX: usize = 100;
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS origins(database INTEGER PRIMARY KEY, \
-    is_copy INTEGER, source TEXT, lineage TEXT)";
-
 /// Rows that the table `copies` keeps, which only leaders of 0.16 write.
 const COPIES_MAX: i64 = 1000;
+
+/// Asks whether the database ?1 is a copy, and whether its row could be gone. ?2 is [`COPIES_MAX`].
+const FIND_COPY: &str =
+    "SELECT max(database = ?1), max(number) >= ?2 AND min(database) > ?1 FROM copies";
 
 /// Splits the name in a request to import. What cannot be read stays in the name, which is then
 /// invalid.
@@ -53,27 +55,21 @@ pub(crate) async fn note(
     import: Import,
 ) -> Result<(), Failure> {
     remove_surplus(member).await?;
-    let text = |text: Option<String>| text.map_or(Value::Null, Value::from);
-    let row = vec![
-        Value::Integer(id.cast_signed()),
-        Value::Integer(import.is_copy.into()),
-        text(import.source),
-        text(import.lineage),
-    ];
-    super::write(member, CREATE, "REPLACE INTO origins VALUES(?, ?, ?, ?)", row).await
+    let row = params![id, import.is_copy, import.source, import.lineage];
+    ORIGINS.write(member, "REPLACE INTO origins VALUES(?, ?, ?, ?)", row).await
 }
 
 async fn remove_surplus(member: &Arc<Member>) -> Result<(), Failure> {
     let rows_max = 2 * member.catalog().count() + SURPLUS_MAX;
-    let has_surplus = format!("SELECT 1 WHERE (SELECT count(*) FROM origins) > {rows_max}");
-    if super::read(member, has_surplus).await?.is_empty() {
+    let find_surplus = "SELECT 1 WHERE (SELECT count(*) FROM origins) > ?";
+    if !tables::exists(member, find_surplus, params![rows_max as u64]).await? {
         return Ok(());
     }
 
     let mut dropped = Vec::from_iter(from_id(member, 0).await?.into_keys());
     dropped.retain(|id| member.catalog().by_id(*id).is_none());
     let remove = "DELETE FROM origins WHERE database IN (SELECT value FROM json_each(?))";
-    super::write(member, CREATE, remove, vec![format!("{dropped:?}").into()]).await
+    ORIGINS.write(member, remove, params![format!("{dropped:?}")]).await
 }
 
 /// Reads the imports with the id `first`, or a higher one, from this member's copy.
@@ -81,8 +77,8 @@ pub(crate) async fn from_id(
     member: &Member,
     first: DatabaseId,
 ) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
-    let sql = format!("SELECT * FROM origins WHERE database >= {}", first.cast_signed());
-    Ok(imports_in(super::read(member, sql).await?))
+    let sql = "SELECT * FROM origins WHERE database >= ?";
+    Ok(imports_in(tables::read(member, sql, params![first]).await?))
 }
 
 /// Like [`from_id`], for these databases.
@@ -90,25 +86,17 @@ pub(crate) async fn of_ids(
     member: &Member,
     ids: &[DatabaseId],
 ) -> Result<BTreeMap<DatabaseId, Import>, Failure> {
-    let sql =
-        format!("SELECT * FROM origins WHERE database IN (SELECT value FROM json_each('{ids:?}'))");
-    Ok(imports_in(super::read(member, sql).await?))
+    let sql = "SELECT * FROM origins WHERE database IN (SELECT value FROM json_each(?))";
+    Ok(imports_in(tables::read(member, sql, params![format!("{ids:?}")]).await?))
 }
 
-fn imports_in(rows: Vec<Vec<Value>>) -> BTreeMap<DatabaseId, Import> {
-    let text = |value: &Value| match value {
-        Value::Text(text) => Some(text.to_string()),
-        _ => None,
+type Row = (DatabaseId, i64, Option<String>, Option<String>);
+
+fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, Import> {
+    let import = |(id, is_copy, source, lineage): Row| {
+        (id, Import { is_copy: is_copy != 0, source, lineage })
     };
-    let import = |row: Vec<Value>| match &row[..] {
-        [Value::Integer(id), Value::Integer(is_copy), source, lineage, ..] => {
-            let is_copy = *is_copy != 0;
-            let import = Import { is_copy, source: text(source), lineage: text(lineage) };
-            Some((id.cast_unsigned(), import))
-        }
-        _ => None,
-    };
-    rows.into_iter().filter_map(import).collect()
+    rows.into_iter().map(import).collect()
 }
 
 /// Returns the first database that the database `id` continues, which may be itself.
@@ -120,35 +108,30 @@ pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, F
 
 /// Returns the origin of an import that an earlier release has made, if it is still known.
 pub(crate) async fn of_unnoted_import(member: &Member, id: DatabaseId) -> Option<Origin> {
-    let rows = super::read(member, find_copy(id)).await.ok()?;
-    match rows.concat()[..] {
-        [Value::Integer(1), _] => Some(Origin::Copied),
-        [_, Value::Integer(1)] => None,
+    let found: Option<(Option<i64>, Option<i64>)> =
+        tables::read_one(member, FIND_COPY, params![id, COPIES_MAX]).await.ok()?;
+    match found {
+        Some((Some(1), _)) => Some(Origin::Copied),
+        Some((_, Some(1))) => None,
         _ => Some(Origin::Imported),
     }
 }
 
-/// Asks whether `id` is a copy, and whether its row could be gone.
-fn find_copy(id: DatabaseId) -> String {
-    format!(
-        "SELECT max(database = {id}), max(number) >= {COPIES_MAX} AND min(database) > {id} \
-         FROM copies"
-    )
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::tests::{open_sample, rows};
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     #[test]
     fn the_stored_sample_is_read() {
-        let connection = open_sample("origins-1.sql");
-        connection.execute_batch(CREATE).unwrap();
+        let connection = open_sample("origins-1.sql", &[ORIGINS]);
         let (_, restore) = split_name("shop?restore=3af0bf3e3249e19a-9@41,3af0bf3e3249e19a-4");
         let (_, copy) = split_name("shop?copy");
         let expected = [(7, Import::default()), (12, copy), (20, restore)];
-        assert_eq!(imports_in(rows(&connection, "SELECT * FROM origins")), expected.into());
+        assert_eq!(
+            imports_in(query(&connection, "SELECT * FROM origins", Vec::new())),
+            expected.into()
+        );
     }
 
     #[test]
@@ -162,8 +145,10 @@ mod tests {
 
     #[test]
     fn the_stored_copies_are_read_and_old_ones_are_in_doubt() {
-        let connection = open_sample("copies-1.sql");
-        let ask = |id| connection.query_row(&find_copy(id), [], |it| Ok((it.get(0)?, it.get(1)?)));
+        let connection = open_sample("copies-1.sql", &[]);
+        let ask = |id: i64| {
+            connection.query_row(FIND_COPY, [id, COPIES_MAX], |it| Ok((it.get(0)?, it.get(1)?)))
+        };
         assert_eq!([12, 5].map(ask), [Ok((true, false)), Ok((false, false))]);
 
         let add = "REPLACE INTO copies VALUES(?1 % ?2, ?1, 100 + 2 * (?1 - ?2))";

@@ -5,16 +5,11 @@
 
 use std::sync::Arc;
 
+use crate::member::rows::params;
 use crate::member::{Failure, Member};
-use crate::sqlite::Value;
 use quire_base::DatabaseName;
 
-use super::{read, write};
-
-const READERS: &str = "CREATE TABLE IF NOT EXISTS replica_readers(database TEXT PRIMARY KEY)";
-
-const GENERATIONS: &str = "CREATE TABLE IF NOT EXISTS replica_generations(\
-    database TEXT PRIMARY KEY, cluster INTEGER, first INTEGER, current INTEGER, start TEXT)";
+use super::tables::{self, REPLICA_GENERATIONS, REPLICA_READERS};
 
 /// The generations that libSQL's replicas of one database may have.
 pub(crate) struct Issued {
@@ -26,9 +21,7 @@ pub(crate) struct Issued {
 
 /// True when the role `read` is enough to keep a replica.
 pub(crate) async fn admits_readers(member: &Member, name: &DatabaseName) -> Result<bool, Failure> {
-    // A name has no quotes.
-    let find = format!("SELECT 1 FROM replica_readers WHERE database = '{name}'");
-    Ok(!read(member, find).await?.is_empty())
+    tables::exists(member, "SELECT 1 FROM replica_readers WHERE database = ?", params![name]).await
 }
 
 /// On the leader: changes the answer of [`admits_readers`]. Returns the answer before.
@@ -44,7 +37,7 @@ pub(crate) async fn admit_readers(
         (true, false) => "DELETE FROM replica_readers WHERE database = ?",
         _ => return Ok(before),
     };
-    write(member, READERS, change, vec![name.as_str().into()]).await.map(|()| before)
+    REPLICA_READERS.write(member, change, params![name]).await.map(|()| before)
 }
 
 /// Returns `None` also for a row of the cluster from which this one was recovered.
@@ -52,18 +45,10 @@ pub(crate) async fn issued(
     member: &Member,
     name: &DatabaseName,
 ) -> Result<Option<Issued>, Failure> {
-    let find = format!(
-        "SELECT first, current, start FROM replica_generations \
-         WHERE database = '{name}' AND cluster = {}",
-        member.network().cluster().cast_signed()
-    );
-    Ok(match &read(member, find).await?.concat()[..] {
-        [Value::Integer(first), Value::Integer(current), Value::Text(start)] => {
-            let numbers = u32::try_from(*first).ok().zip(u32::try_from(*current).ok());
-            numbers.map(|(first, current)| Issued { first, current, start: start.to_string() })
-        }
-        _ => None,
-    })
+    let find =
+        "SELECT first, current, start FROM replica_generations WHERE database = ? AND cluster = ?";
+    let row = tables::read_one(member, find, params![name, member.network().cluster()]).await?;
+    Ok(row.map(|(first, current, start)| Issued { first, current, start }))
 }
 
 /// On the leader: stores a generation before any replica hears of it.
@@ -72,12 +57,7 @@ pub(crate) async fn issue(
     name: &DatabaseName,
     issued: &Issued,
 ) -> Result<(), Failure> {
-    let row = vec![
-        name.as_str().into(),
-        Value::Integer(member.network().cluster().cast_signed()),
-        Value::Integer(issued.first.into()),
-        Value::Integer(issued.current.into()),
-        issued.start.as_str().into(),
-    ];
-    write(member, GENERATIONS, "REPLACE INTO replica_generations VALUES(?, ?, ?, ?, ?)", row).await
+    let replace = "REPLACE INTO replica_generations VALUES(?, ?, ?, ?, ?)";
+    let row = params![name, member.network().cluster(), issued.first, issued.current, issued.start];
+    REPLICA_GENERATIONS.write(member, replace, row).await
 }

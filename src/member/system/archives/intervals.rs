@@ -5,42 +5,32 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::super::read;
-use super::{integer, statement};
+use crate::member::rows::params;
+use crate::member::tables::{self, statement};
 use crate::member::{Failure, Member};
-use crate::sqlite::{BatchStatement, Value};
+use crate::sqlite::BatchStatement;
 use quire_base::{DatabaseId, DatabaseSet};
 
 /// The default, and the shortest interval.
 pub(crate) const EVERY_MIN: Duration = Duration::from_secs(1);
 
-pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS archive_intervals(\
-    pattern TEXT PRIMARY KEY, every_ms INTEGER)";
+const READ: &str = "SELECT * FROM archive_intervals";
 
-/// By pattern, which is a name or a set.
+/// Milliseconds by pattern, which is a name or a set.
 #[derive(Default)]
-pub(crate) struct Intervals(BTreeMap<String, Duration>);
+pub(crate) struct Intervals(BTreeMap<String, u64>);
 
 impl Intervals {
     /// Reads this member's copy.
     pub(crate) async fn read(member: &Member) -> Result<Intervals, Failure> {
-        Ok(Intervals::in_rows(read(member, "SELECT * FROM archive_intervals".to_owned()).await?))
-    }
-
-    fn in_rows(rows: Vec<Vec<Value>>) -> Intervals {
-        let interval = |row: Vec<Value>| match &row[..] {
-            [Value::Text(pattern), Value::Integer(ms), ..] => {
-                Some((pattern.to_string(), Duration::from_millis(ms.cast_unsigned())))
-            }
-            _ => None,
-        };
-        Intervals(rows.into_iter().filter_map(interval).collect())
+        let rows: Vec<(String, u64)> = tables::read(member, READ, Vec::new()).await?;
+        Ok(Intervals(rows.into_iter().collect()))
     }
 
     /// The most exact pattern decides. `name` may also be a set. The users and settings never wait.
     pub(crate) fn of(&self, name: &str) -> Duration {
         let chosen = DatabaseSet::patterns_of(name).find_map(|pattern| self.0.get(&pattern));
-        chosen.copied().filter(|_| !name.starts_with('_')).unwrap_or(EVERY_MIN)
+        chosen.copied().filter(|_| !name.starts_with('_')).map_or(EVERY_MIN, Duration::from_millis)
     }
 }
 
@@ -49,10 +39,7 @@ pub(super) fn put(pattern: &str, every_ms: u64) -> Vec<BatchStatement> {
     // A name has none of the other characters that GLOB knows.
     let remove = "DELETE FROM archive_intervals WHERE pattern GLOB ?";
     let add = "INSERT INTO archive_intervals VALUES(?, ?)";
-    vec![
-        statement(remove, vec![pattern.into()]),
-        statement(add, vec![pattern.into(), integer(every_ms)]),
-    ]
+    vec![statement(remove, params![pattern]), statement(add, params![pattern, every_ms])]
 }
 
 /// Gives a renamed database's interval to its new name too. This must precede the change of its
@@ -60,19 +47,19 @@ pub(super) fn put(pattern: &str, every_ms: u64) -> Vec<BatchStatement> {
 pub(super) fn rename(id: DatabaseId, name: &str) -> BatchStatement {
     let rename = "REPLACE INTO archive_intervals SELECT ?1, every_ms FROM archive_intervals \
         WHERE pattern = (SELECT database FROM archives WHERE id = ?2)";
-    statement(rename, vec![name.into(), integer(id)])
+    statement(rename, params![name, id])
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::super::tests::{open_sample, rows};
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     #[test]
     fn in_the_stored_sample_the_most_exact_pattern_decides() {
-        let connection = open_sample("archive-intervals-1.sql");
-        connection.execute_batch(CREATE).unwrap();
-        let intervals = Intervals::in_rows(rows(&connection, "SELECT * FROM archive_intervals"));
+        let connection = open_sample("archive-intervals-1.sql", &[tables::ARCHIVE_INTERVALS]);
+        let rows: Vec<(String, u64)> = query(&connection, READ, Vec::new());
+        let intervals = Intervals(rows.into_iter().collect());
         let seconds = |name| intervals.of(name).as_secs();
         assert_eq!(["t_a", "t_large", "t_eu_*", "shop"].map(seconds), [60, 5, 60, 1]);
     }

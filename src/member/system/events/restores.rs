@@ -16,10 +16,12 @@ use quire_events::http::{Lost, Resume, Trail};
 use tokio::time::timeout;
 
 use super::local_copy;
+use crate::member::Member;
 use crate::member::databases::database::Database;
 use crate::member::databases::write::SlotGuard;
-use crate::member::{Member, Session};
-use crate::sqlite::{AllRows, BatchStatement, Cancel, Value};
+use crate::member::rows::params;
+use crate::member::tables::{self, EVENT_POSITIONS, statement};
+use crate::sqlite::{BatchStatement, Cancel};
 use quire_base::{DatabaseName, ReadLevel};
 
 /// Logs of one database that get a note.
@@ -36,12 +38,7 @@ const NOTES_BYTES_MAX: i64 = 16 << 20;
 const READ_TIME_MAX: Duration = Duration::from_secs(3);
 const SLOT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// `until` counts the bytes of all notes so far. `import` is 0 for a trail.
-const CREATE: [&str; 2] = [
-    "CREATE TABLE IF NOT EXISTS event_positions(until INTEGER PRIMARY KEY, import INTEGER, \
-     database TEXT, kind TEXT, log TEXT, positions TEXT)",
-    "CREATE INDEX IF NOT EXISTS event_positions_log ON event_positions(import, database, kind, log)",
-];
+const CREATE_INDEX: &str = "CREATE INDEX IF NOT EXISTS event_positions_log ON event_positions(import, database, kind, log)";
 const ADD: &str = "INSERT INTO event_positions \
     SELECT coalesce(max(until), 0) + 64 + length(?2 || ?4 || ?5), ?1, ?2, ?3, ?4, ?5 \
     FROM event_positions";
@@ -128,28 +125,18 @@ async fn read_in_time(database: &DatabaseName, read: impl Future<Output = Result
     }
 }
 
-fn statement(sql: &str, params: Vec<Value>) -> BatchStatement {
-    BatchStatement { sql: sql.to_owned(), params, changes: None, may_return: false }
-}
-
 fn add(import: i64, database: &str, kind: Kind, log: &str, positions: &str) -> BatchStatement {
-    let mut params = vec![Value::Integer(import)];
-    params.extend([database, &kind.to_string(), log, positions].map(Value::from));
-    statement(ADD, params)
+    statement(ADD, params![import, database, kind.to_string(), log, positions])
 }
 
 async fn save(member: &Arc<Member>, notes: Vec<BatchStatement>) {
     if notes.is_empty() {
         return;
     }
-    let mut all = Vec::from(CREATE.map(|sql| statement(sql, Vec::new())));
+    let mut all = vec![statement(CREATE_INDEX, Vec::new())];
     all.extend(notes);
-    all.push(statement(FORGET, vec![Value::Integer(NOTES_BYTES_MAX)]));
-    let write = async {
-        let mut session = Session::new(member.clone(), member.open_system_database().await?);
-        session.batch(all, &Cancel::default(), AllRows::default()).await.map(drop)
-    };
-    if let Err(error) = Box::pin(write).await {
+    all.push(statement(FORGET, params![NOTES_BYTES_MAX]));
+    if let Err(error) = Box::pin(tables::write(member, &[EVENT_POSITIONS], all)).await {
         tracing::warn!(%error, "readers of event logs will not be told where to resume");
     }
 }
@@ -238,6 +225,7 @@ impl Notes {
         rows.into_iter().map(|mut row| Ok(row.take::<String>(0)?.parse()?)).collect()
     }
 
+    /// Unlike [`tables::read`], this limits the size of the result, and ends when the caller gives up.
     async fn read(&self, query: Statement) -> Result<Vec<db::Row>> {
         let Some(system) = self.member.find_database(&DatabaseName::system()) else {
             return Ok(Vec::new());
@@ -255,9 +243,8 @@ mod tests {
 
     #[test]
     fn the_stored_sample_is_read_and_old_notes_make_room() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../../cluster-tests/data/event-positions-1.sql");
-        connection.execute_batch(&format!("{sample}; {}", CREATE.join(";"))).unwrap();
+        let connection = tables::tests::open_sample("event-positions-1.sql", &[EVENT_POSITIONS]);
+        connection.execute_batch(CREATE_INDEX).unwrap();
         let head = || connection.query_row(HEADS, [7], |row| row.get::<_, String>(2));
         let trail = || {
             connection.query_row(TRAILS, ["shop", "log", "orders"], |row| row.get::<_, String>(0))

@@ -7,9 +7,11 @@
 //! *Invariant*: a user has at most [`NEW_TABLES_MAX`] rows for each database.
 
 use super::{DOUBT_MAX, KeysOff};
-use crate::member::{Failure, system};
+use crate::member::rows::params;
+use crate::member::{Failure, tables};
+use crate::sqlite::BatchStatement;
 use crate::sqlite::connection::foreign_keys::NameHash;
-use crate::sqlite::{BatchStatement, Value};
+use quire_client::wire::Text;
 
 /// A rebuild's copy is among the newest tables, so the older ones are forgotten.
 pub(crate) const NEW_TABLES_MAX: usize = 1024;
@@ -17,14 +19,13 @@ pub(crate) const NEW_TABLES_MAX: usize = 1024;
 /// Stands for the session in the rows of an OFF that a write has used. Those of sessions are odd.
 pub(super) const OF_USED_OFF: i64 = 2;
 
-pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS foreign_keys_new_tables(\
-    database INTEGER, user TEXT, name INTEGER, session INTEGER, expires INTEGER, \
-    PRIMARY KEY(database, user, name))";
 pub(super) const EXPIRE: &str = "DELETE FROM foreign_keys_new_tables WHERE expires <= ?1";
 
 // In these statements, ?1 is the database and ?2 the user.
 pub(super) const REMOVE_OWN: &str =
     "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND session = ?3";
+const READ: &str =
+    "SELECT name FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND expires > ?3";
 const REMOVE: &str =
     "DELETE FROM foreign_keys_new_tables WHERE database = ?1 AND user = ?2 AND name = ?3";
 const KEEP: &str = "UPDATE foreign_keys_new_tables SET session = ?4 \
@@ -44,30 +45,18 @@ impl KeysOff<'_> {
 
     /// Returns the stored names, whether or not their tables exist.
     pub(crate) async fn new_names(&self) -> Result<Vec<NameHash>, Failure> {
-        let sql = format!(
-            "SELECT user, name FROM foreign_keys_new_tables WHERE database = {} AND expires > {}",
-            self.database_id().cast_signed(),
-            self.time_in(std::time::Duration::ZERO)
-        );
-        let rows = system::read(self.member, sql).await?;
-        let own_name = |row: &Vec<Value>| match &row[..] {
-            [Value::Text(user), Value::Integer(name)] if user.as_str() == Some(self.user) => {
-                Some(NameHash(*name))
-            }
-            _ => None,
-        };
-        Ok(rows.iter().filter_map(own_name).collect())
+        let params =
+            params![self.database_id(), self.user, self.time_in(std::time::Duration::ZERO)];
+        let names: Vec<i64> = tables::read(self.member, READ, params).await?;
+        Ok(names.into_iter().map(NameHash).collect())
     }
 
     /// True if the committed schema has one of these tables.
     pub(crate) async fn has_any_table(&self, names: &[NameHash]) -> Result<bool, Failure> {
         const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type = 'table'";
-        let (database, account) = (self.database.clone(), self.member.memory().open_account());
-        let read = self.member.env().executor.blocking(move || database.read_all(&account, TABLES));
-        let rows = read.await.ok_or(Failure::NotLeader)??;
-        Ok(rows.iter().flatten().any(|name| {
-            matches!(name, Value::Text(name) if names.contains(&NameHash::of(name.as_bytes())))
-        }))
+        let existing: Vec<Text> =
+            self.member.databases.read_rows(self.database.clone(), TABLES, Vec::new()).await?;
+        Ok(existing.iter().any(|name| names.contains(&NameHash::of(name.as_bytes()))))
     }
 
     /// Stores a name. If the OFF is that of the creating `session`, the name ends with its row.
@@ -107,15 +96,16 @@ impl KeysOff<'_> {
 
 #[cfg(test)]
 mod tests {
+    use super::tables::tests::{open_sample, query};
     use super::*;
 
     /// A later leader must find the name that an earlier one has stored, in any case of letters.
     #[test]
     fn the_stored_sample_has_the_hash_of_its_name() {
-        let connection = rusqlite::Connection::open_in_memory().unwrap();
-        let sample = include_str!("../../../../cluster-tests/data/foreign-keys-off-2.sql");
-        connection.execute_batch(sample).unwrap();
+        let connection = open_sample("foreign-keys-off-2.sql", &[tables::FOREIGN_KEYS_NEW_TABLES]);
         let name = NameHash::of(b"New_Author");
+        let names = |user: &str| query::<i64>(&connection, READ, params![7_u64, user, 0_i64]);
+        assert_eq!(["deploy", "web"].map(names), [vec![name.0], vec![]]);
         assert_eq!(connection.execute(REMOVE, (7, "deploy", name.0)), Ok(1));
     }
 }

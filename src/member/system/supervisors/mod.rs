@@ -18,7 +18,8 @@ pub(crate) mod setting;
 
 use std::sync::Arc;
 
-use crate::member::databases::supervised::{CREATE, Supervision, Supervisions};
+use super::tables::SUPERVISED;
+use crate::member::databases::supervised::{Supervision, Supervisions};
 use crate::member::{Failure, Member, Session};
 use crate::sqlite::{Cancel, SqlError, Value};
 use quire_base::DatabaseName;
@@ -72,7 +73,7 @@ impl RowChange {
         member.databases.wait_for_head(system.store()).await?;
         let rows = member.databases.supervisions().await?;
         let mut change = RowChange { session, member: member.clone(), term, rows };
-        change.execute(CREATE, Vec::new()).await?;
+        change.execute(&SUPERVISED.create_sql(), Vec::new()).await?;
         Ok(change)
     }
 

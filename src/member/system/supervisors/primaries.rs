@@ -8,8 +8,9 @@ use super::leases::{Leases, OfTerm};
 use super::setting::check_records_no_changes;
 use super::{RowChange, committed, fenced, is_primary, supervision_of};
 use crate::member::databases::supervised::Supervisions;
+use crate::member::rows::params;
 use crate::member::{Failure, Member};
-use crate::sqlite::{Cancel, SqlError, Value};
+use crate::sqlite::{Cancel, SqlError};
 use quire_base::{DatabaseName, millis};
 use quire_client::wire::supervisor::Supervised;
 
@@ -55,13 +56,11 @@ pub(crate) async fn take(
         check_free(&leases, &change.rows, supervisor, names)?;
         names.iter().for_each(|name| leases.extend(name, supervisor));
     }
-    let since_ms = Value::Integer(millis(member.env().clock.unix()).cast_signed());
+    let since_ms = millis(member.env().clock.unix());
     for name in names {
         let set = "UPDATE supervised SET supervisor = ?, machine = ?, since_ms = ? \
                    WHERE database = ?";
-        let id = Value::Integer(supervisor.cast_signed());
-        let row = vec![id, machine.as_str().into(), since_ms.clone(), name.as_str().into()];
-        change.execute(set, row).await?;
+        change.execute(set, params![supervisor, machine, since_ms, name]).await?;
     }
     change.commit().await?;
 
@@ -134,8 +133,7 @@ pub(crate) async fn release(
     for name in names {
         let clear = "UPDATE supervised SET supervisor = NULL, machine = NULL, since_ms = NULL, \
                      alert = coalesce(nullif(?, ''), alert) WHERE database = ? AND supervisor = ?";
-        let id = Value::Integer(supervisor.cast_signed());
-        change.execute(clear, vec![alert.as_str().into(), name.as_str().into(), id]).await?;
+        change.execute(clear, params![alert, name, supervisor]).await?;
     }
     change.commit().await.map(|()| Supervised::default())
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::leases::Leases;
 use super::{RowChange, supervision_of};
 use crate::member::database::Database;
+use crate::member::rows::params;
 use crate::member::{Concern, Failure, Member, Release};
 use crate::sqlite::Cancel;
 use quire_base::{DatabaseName, Permission};
@@ -45,7 +46,7 @@ pub(crate) async fn turn_on(member: &Arc<Member>, name: &DatabaseName) -> Result
 
     let mut change = RowChange::begin(member, term).await?;
     let add = "INSERT OR IGNORE INTO supervised(database) VALUES(?)";
-    change.execute(add, vec![name.as_str().into()]).await?;
+    change.execute(add, params![name]).await?;
     change.commit().await
 }
 
@@ -96,7 +97,7 @@ async fn remove(member: &Arc<Member>, name: &DatabaseName, term: u64) -> Result<
             primary.machine
         )));
     }
-    change.execute("DELETE FROM supervised WHERE database = ?", vec![name.as_str().into()]).await?;
+    change.execute("DELETE FROM supervised WHERE database = ?", params![name]).await?;
     Leases::of(member, term)?.forget(name);
     change.commit().await
 }
@@ -137,7 +138,7 @@ pub(crate) async fn clear_alert(member: &Arc<Member>, name: &DatabaseName) -> Re
     let mut change = RowChange::begin(member, member.leading_term()?).await?;
     supervision_of(&change.rows, name)?;
     let clear = "UPDATE supervised SET alert = NULL WHERE database = ?";
-    change.execute(clear, vec![name.as_str().into()]).await?;
+    change.execute(clear, params![name]).await?;
     change.commit().await
 }
 
