@@ -41,6 +41,12 @@ pub(super) fn is_usable(hash: &str) -> bool {
         && Params::try_from(&hash).is_ok_and(is_cheap)
 }
 
+/// True if `password` has the hash `stored`. This is the slow part.
+fn verify(password: &str, stored: &str) -> bool {
+    let Ok(stored) = PasswordHash::new(stored) else { return false };
+    Argon2::default().verify_password(password.as_bytes(), &stored).is_ok()
+}
+
 pub(super) struct Passwords {
     checks: Arc<Semaphore>,
     queues: [Arc<tokio::sync::Mutex<()>>; QUEUES],
@@ -114,8 +120,7 @@ impl Access {
         // Even a remembered password waits its turn. Otherwise a quick answer would reveal a right
         // guess, and the caller could leave all slow ones.
         let Some(turn) = self.wait_for_turn(from).await else { return false };
-        let stored = self.rules().tables().users.get(user).and_then(|it| it.password.clone());
-        let stored = stored.unwrap_or_default();
+        let stored = self.stored_hash(user);
         let key = id_and_hash(&format!("{} {stored} {password}", self.passwords.salt)).1;
         let mut is_good = self.passwords.is_remembered(&key);
         if !is_good {
@@ -134,13 +139,15 @@ impl Access {
 
     /// True if `user` has exactly this password. The caller is an admin, so guesses need no brake.
     pub(super) async fn has_password(&self, user: &str, password: &str) -> bool {
-        let stored = self.rules().tables().users.get(user).and_then(|it| it.password.clone());
-        let (stored, password) = (stored.unwrap_or_default(), password.to_owned());
-        let verify = move || {
-            let fits = |hash| Argon2::default().verify_password(password.as_bytes(), &hash).is_ok();
-            PasswordHash::new(&stored).is_ok_and(fits)
-        };
-        self.passwords.slowly(self.member.env().executor, verify).await == Some(true)
+        let stored = self.stored_hash(user);
+        let password = password.to_owned();
+        let check = move || verify(&password, &stored);
+        self.passwords.slowly(self.member.env().executor, check).await == Some(true)
+    }
+
+    /// Returns an empty text if the user or its password is missing.
+    fn stored_hash(&self, user: &str) -> String {
+        self.rules().tables().users.get(user).and_then(|it| it.password.clone()).unwrap_or_default()
     }
 
     async fn wait_for_turn(&self, from: Option<IpAddr>) -> Option<OwnedMutexGuard<()>> {
@@ -159,11 +166,8 @@ impl Access {
         password: String,
     ) -> Option<bool> {
         let (passwords, began) = (&self.passwords, Instant::now());
-        let verify = move || {
-            let Ok(stored) = PasswordHash::new(&stored) else { return false };
-            Argon2::default().verify_password(password.as_bytes(), &stored).is_ok()
-        };
-        let is_good = passwords.slowly(self.member.env().executor, verify).await?;
+        let check = move || verify(&password, &stored);
+        let is_good = passwords.slowly(self.member.env().executor, check).await?;
         if is_good {
             passwords.remember(key);
         } else {

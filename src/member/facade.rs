@@ -403,11 +403,6 @@ impl Member {
         self.diagnosis.why_not_rolled_out(&self.reads).await
     }
 
-    /// Returns the fault of another member for which a rollout must wait.
-    pub(crate) fn why_no_restarts(&self) -> Option<String> {
-        self.diagnosis.why_no_restarts()
-    }
-
     delegate! { diagnosis:
         /// Notes that this node accepted an append from `leader`.
         pub(crate) fn heard_leader(&self, leader: NodeId);
@@ -424,6 +419,8 @@ impl Member {
     }
 
     delegate! { stalls:
+        /// Returns the fault of another member for which a rollout must wait.
+        pub(crate) fn why_no_restarts(&self) -> Option<String>;
         pub(crate) fn own_stall(&self) -> Option<String>;
         pub(crate) async fn answer_disk(&self, from: NodeId, body: &[u8]) -> Bytes;
     }

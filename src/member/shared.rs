@@ -9,6 +9,7 @@ use super::description::Description;
 use super::{Archiving, Concerns, DiskWatch, Failure};
 use crate::metrics::Metrics;
 use crate::raft::Core;
+use crate::raft::calls::CallError;
 use crate::raft::config::{RaftTimeouts, without_drift};
 use crate::raft::machine::{block_on_log, log_written};
 use crate::raft::messages::Question;
@@ -79,6 +80,16 @@ impl Shared {
         let asked =
             self.network.call_address(id, &at, Question::Describe, Bytes::new(), ANSWER_MAX);
         Description::decode(&asked.await.ok()?).ok()
+    }
+
+    /// Pings the member `id` on a new connection to `address`. Its answer identifies its process.
+    pub(crate) async fn ping(
+        &self,
+        id: NodeId,
+        address: &str,
+        limit: Duration,
+    ) -> Result<Bytes, CallError> {
+        self.network.call_address(id, address, Question::Ping, Bytes::new(), limit).await
     }
 
     /// Returns the state of this member's log. `None` when consensus has ended.

@@ -320,8 +320,7 @@ impl Database {
     ) -> Result<Borrowed, SqlError> {
         // A reader of an earlier epoch is valid, but may have missed another leader's ANALYZE.
         let options = || ConnectionOptions { view: View::Applied, ..self.options.clone() };
-        self.borrow(&self.readers, self.store.epoch(), options)
-            .inspect(|it| it.connection.lend(account, permission))
+        self.borrow(&self.readers, options).inspect(|it| it.connection.lend(account, permission))
     }
 
     /// Borrows a connection on the head version, for the use of one session alone. The connection's
@@ -332,16 +331,15 @@ impl Database {
         permission: Permission,
     ) -> Result<Borrowed, SqlError> {
         let options = || ConnectionOptions { shared: false, ..self.options.clone() };
-        self.borrow(&self.own, self.store.epoch(), options)
-            .inspect(|it| it.connection.lend(account, permission))
+        self.borrow(&self.own, options).inspect(|it| it.connection.lend(account, permission))
     }
 
     fn borrow(
         &self,
         pool: &Pool,
-        epoch: u64,
         options: impl FnOnce() -> ConnectionOptions,
     ) -> Result<Borrowed, SqlError> {
+        let epoch = self.store.epoch();
         let connection = match pool.take(epoch) {
             Some(connection) => connection,
             None => {

@@ -84,16 +84,15 @@ impl Builds {
     }
 
     /// Updates [`Concern::Build`], and waits until the next update is due.
-    pub(crate) async fn review(&self, logged: &mut Option<String>) {
+    pub(crate) async fn review(&self) {
         let (concern, has_reports) = {
             let mut reports = self.reports.lock();
             reports.expire(self.shared.now());
             (reports.concern(), !reports.0.is_empty())
         };
-        if concern != *logged {
+        if concern != self.shared.concerns.text(Concern::Build) {
             concern.iter().for_each(|concern| tracing::warn!("{concern}"));
-            self.shared.concerns.report(Concern::Build, concern.clone());
-            *logged = concern;
+            self.shared.concerns.report(Concern::Build, concern);
         }
         if has_reports || !preupdate::IS_BUILT_IN {
             tokio::time::sleep(REPORT_EVERY).await;

@@ -345,10 +345,6 @@ impl Diagnosis {
         Some(Outage { needed: quorum::votes_needed(voices.len()), voices })
     }
 
-    pub(crate) fn why_no_restarts(&self) -> Option<String> {
-        self.stalls.why_no_restarts()
-    }
-
     fn why_no_vote(&self) -> Option<String> {
         let promises = self.shared.network.promises();
         let advice = "If all members run and none leads, see `quire cluster recover`";

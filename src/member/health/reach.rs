@@ -140,8 +140,7 @@ impl Reach {
         let deadline = Instant::now() + self.patience();
         loop {
             let at = network.present_address(*id, address);
-            let ping =
-                network.call_address(*id, &at, Question::Ping, Bytes::new(), self.patience());
+            let ping = self.shared.ping(*id, &at, self.patience());
             let pinged = timeout_at(deadline, ping).await.unwrap_or(Err(CallError::Late));
             let Some(how) = trouble(pinged.err()) else { return Ok(()) };
             if Instant::now() + 2 * DIAL_PAUSE >= deadline {

@@ -84,7 +84,7 @@ impl Stalls {
     }
 
     /// Names another voter with a stalled disk. It runs, but does not count for a quorum.
-    pub(super) fn why_no_restarts(&self) -> Option<String> {
+    pub(crate) fn why_no_restarts(&self) -> Option<String> {
         let mut voters = self.shared.voters().into_iter();
         let id = voters.find(|id| *id != self.shared.id && self.is_stalled(*id))?;
         Some(format!("the disk of member {id} is stalled: repair it before you stop another voter"))

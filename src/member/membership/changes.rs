@@ -18,6 +18,7 @@ use crate::raft::calls::CallError;
 use crate::raft::messages::{PeerRefusal, Question};
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::codec::Reader;
+use quire_base::quorum::votes_needed;
 use quire_base::{MemberInfo, NodeId, Role};
 
 /// Values of the first byte of a [`Question::Change`]. The sender asks the leader to remove the
@@ -116,9 +117,9 @@ impl Membership {
     /// would also be smaller than a majority of the setting `roles.voters`.
     fn check_disks_without(&self, id: NodeId) -> Result<(), ChangeFailure> {
         let voters = self.shared.voters();
-        let majority = |voters: usize| voters / 2 + 1;
-        let (now, then) = (majority(voters.len()), majority(voters.len().saturating_sub(1)));
-        let enough = majority(self.shared.config.roles.voters as usize).min(now);
+        let now = votes_needed(voters.len());
+        let then = votes_needed(voters.len().saturating_sub(1));
+        let enough = votes_needed(self.shared.config.roles.voters as usize).min(now);
         if !voters.contains(&id) || voters.len() == 1 || then >= enough {
             return Ok(());
         }

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::Membership;
 use crate::member::shared::ANSWER_MAX;
 use crate::raft::calls::CallError;
 use crate::raft::machine::applied_members;
-use crate::raft::messages::Question;
 use crate::raft::{ChangeFailure, ChangeTurn};
 use quire_base::{MemberInfo, NodeId, Role, address};
 
@@ -124,19 +121,18 @@ impl Membership {
     /// Returns true if the node answers a ping at `address`. A refusal counts as an answer, because
     /// a node that is starting refuses every question.
     async fn answers_at(&self, id: NodeId, address: &str) -> bool {
-        matches!(self.ping(id, address, JOINER_MAX).await, Ok(_) | Err(CallError::Refused(_)))
+        matches!(
+            self.shared.ping(id, address, JOINER_MAX).await,
+            Ok(_) | Err(CallError::Refused(_))
+        )
     }
 
     /// Returns true if different processes answer as this member at its listed address and at `to`.
     async fn runs_elsewhere(&self, known: &MemberInfo, to: &str) -> bool {
-        let ask = |address| self.ping(known.id, address, ANSWER_MAX);
+        let ask = |address| self.shared.ping(known.id, address, ANSWER_MAX);
         // Each process answers with its own random `run` number.
         let (listed, here) = tokio::join!(ask(&known.address), ask(to));
         listed.is_ok_and(|run| here.is_ok_and(|other| other != run))
-    }
-
-    async fn ping(&self, id: NodeId, address: &str, limit: Duration) -> Result<Bytes, CallError> {
-        self.shared.network.call_address(id, address, Question::Ping, Bytes::new(), limit).await
     }
 
     /// Removes the vote of a member that may have forgotten its promises. A majority of the voters
@@ -187,7 +183,7 @@ impl Membership {
         let there = |other: &str| address::for_members(other) == address::for_members(to);
         let taken = members.iter().find(|member| member.id != id && there(&member.address));
         if taken.is_some() {
-            self.ping(id, to, ANSWER_MAX).await.map_err(|_| ChangeFailure::AddressInUse)?;
+            self.shared.ping(id, to, ANSWER_MAX).await.map_err(|_| ChangeFailure::AddressInUse)?;
         }
         let of = taken.map(|member| member.id);
         tracing::info!(

@@ -358,10 +358,7 @@ impl Waivers {
     /// Probes the leader. Returns true only if its port refuses a connection.
     async fn refuses_connections(&self, leader: NodeId, address: &str) -> bool {
         for _ in 0..PROBES {
-            let network = &self.shared.network;
-            let ping =
-                network.call_address(leader, address, Question::Ping, Bytes::new(), ANSWER_MAX);
-            match ping.await {
+            match self.shared.ping(leader, address, ANSWER_MAX).await {
                 Err(CallError::Unreachable(failed))
                     if matches!(&*failed, ConnectError::Unreachable { error, .. }
                         if error.kind() == io::ErrorKind::ConnectionRefused) =>

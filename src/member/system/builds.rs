@@ -8,13 +8,13 @@ use crate::sqlite::{AllRows, Cancel, preupdate};
 use quire_base::{DatabaseId, DatabaseName, ReadLevel};
 
 pub(crate) async fn keep(member: Arc<Member>) {
-    let (mut plain, mut logged) = (BTreeMap::new(), None);
+    let mut plain = BTreeMap::new();
     loop {
         if !preupdate::IS_BUILT_IN {
             let recorded = find_recorded(&member, &mut plain).await;
             member.builds.report_missing_hook(recorded.as_ref()).await;
         }
-        member.builds.review(&mut logged).await;
+        member.builds.review().await;
     }
 }
 
