@@ -68,8 +68,8 @@ impl Access {
         lineage: &str,
     ) -> Result<usize, Failure> {
         let find = "SELECT token NOTNULL FROM dropped_grants WHERE database = ? AND lineage = ?";
-        let rows: Vec<i64> = tables::read(&self.member, find, params![name, lineage]).await?;
-        let tokens = rows.iter().filter(|is_token| **is_token == 1).count();
+        let rows: Vec<bool> = tables::read(&self.member, find, params![name, lineage]).await?;
+        let tokens = rows.iter().filter(|is_token| **is_token).count();
         let roles = rows.len() - tokens;
 
         self.change(|rules| {

@@ -75,6 +75,7 @@ from_value! {
     i64: Value::Integer(number) => Some(number);
     u32: Value::Integer(number) => u32::try_from(number).ok();
     u64: Value::Integer(number) => Some(number.cast_unsigned());
+    bool: Value::Integer(number) => Some(number != 0);
     String: Value::Text(text) => Some(text.to_string());
     Text: Value::Text(text) => Some(text);
 }

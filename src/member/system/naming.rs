@@ -20,7 +20,7 @@ use super::tables::{self, CLUSTER_NAME, CLUSTERS, LEADERS, PREDECESSORS, REPLACE
 const LEADERS_MAX: u64 = 1000;
 
 const READ_REPLACED: &str = "SELECT cluster FROM replaced_clusters";
-const READ_PREDECESSORS: &str = "SELECT cluster, commits, latest_ms, since_ms, is_partial \
+const READ_PREDECESSORS: &str = "SELECT cluster, commits, latest_ms, since_ms, is_partial IS 1 \
     FROM predecessors WHERE successor = ? ORDER BY rowid DESC LIMIT ?";
 
 /// Predecessors that count. They must fit into the header of a backup.
@@ -61,9 +61,8 @@ pub(crate) async fn note_cluster(
     cluster: &str,
     now_ms: u64,
 ) -> Result<(), Failure> {
-    CLUSTERS
-        .write(member, "INSERT OR IGNORE INTO clusters VALUES(?, ?)", params![cluster, now_ms])
-        .await
+    let add = "INSERT OR IGNORE INTO clusters VALUES(?, ?)";
+    CLUSTERS.write(member, add, params![cluster, now_ms]).await
 }
 
 /// On the leader: notes that this cluster was recovered from `cluster`.
@@ -102,15 +101,8 @@ pub(crate) async fn predecessors(member: &Member) -> Result<Vec<Predecessor>, Fa
 
 impl FromRow for Predecessor {
     fn from_row(row: Vec<Value>) -> Option<Predecessor> {
-        let (cluster, commits, latest_ms, since_ms, is_partial): (_, _, _, _, Option<i64>) =
-            FromRow::from_row(row)?;
-        Some(Predecessor {
-            cluster,
-            commits,
-            latest_ms,
-            since_ms,
-            is_partial: is_partial == Some(1),
-        })
+        let (cluster, commits, latest_ms, since_ms, is_partial) = FromRow::from_row(row)?;
+        Some(Predecessor { cluster, commits, latest_ms, since_ms, is_partial })
     }
 }
 

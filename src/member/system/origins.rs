@@ -90,12 +90,10 @@ pub(crate) async fn of_ids(
     Ok(imports_in(tables::read(member, sql, params![format!("{ids:?}")]).await?))
 }
 
-type Row = (DatabaseId, i64, Option<String>, Option<String>);
+type Row = (DatabaseId, bool, Option<String>, Option<String>);
 
 fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, Import> {
-    let import = |(id, is_copy, source, lineage): Row| {
-        (id, Import { is_copy: is_copy != 0, source, lineage })
-    };
+    let import = |(id, is_copy, source, lineage)| (id, Import { is_copy, source, lineage });
     rows.into_iter().map(import).collect()
 }
 
@@ -108,11 +106,9 @@ pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, F
 
 /// Returns the origin of an import that an earlier release has made, if it is still known.
 pub(crate) async fn of_unnoted_import(member: &Member, id: DatabaseId) -> Option<Origin> {
-    let found: Option<(Option<i64>, Option<i64>)> =
-        tables::read_one(member, FIND_COPY, params![id, COPIES_MAX]).await.ok()?;
-    match found {
-        Some((Some(1), _)) => Some(Origin::Copied),
-        Some((_, Some(1))) => None,
+    match tables::read_one(member, FIND_COPY, params![id, COPIES_MAX]).await.ok()? {
+        Some((Some(true), _)) => Some(Origin::Copied),
+        Some((_, Some(true))) => None,
         _ => Some(Origin::Imported),
     }
 }
