@@ -72,7 +72,8 @@ impl Caller {
     }
 }
 
-/// Removes the blanks and marks that a token has from its file. Clients of all languages send them.
+/// Removes the white space and the invisible characters, such as a byte order mark, that a token
+/// has from its file. Clients of all languages send them.
 fn bare(token: &str) -> &str {
     token.trim_matches(|c: char| c.is_whitespace() || quire_base::text::is_invisible(c))
 }

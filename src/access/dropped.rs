@@ -1,7 +1,8 @@
 //! Keeps the roles and tokens that a drop has removed, until an operator asks for them.
 //!
-//! *Invariant*: a row here gives no right. It comes back only for a database that continues the
-//! dropped one under its name, only once, and never for a user who was removed since.
+//! *Invariant*: a row here gives no right. It comes back only for a database with the name and the
+//! *lineage* of the dropped one, that is for a restore of it. It comes back only once, and never
+//! for a user who was removed since.
 
 use super::Access;
 use super::manage::{check_count, rows_max};
@@ -26,7 +27,8 @@ const BRING_BACK: [&str; 3] = [
     FORGET,
 ];
 
-/// Returns the statements that keep a later user with this name from getting the rights of this one.
+/// Returns the statements that keep a later user with this name from getting the rights of this
+/// one.
 pub(super) fn forget_user(name: &str) -> [BatchStatement; 2] {
     [
         statement(&DROPPED_GRANTS.create_sql(), Vec::new()),

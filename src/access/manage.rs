@@ -68,15 +68,15 @@ impl TokenScope {
             return Some("the token has expired already: give it a second or more".to_owned());
         }
         let owner = rules.tables().users.get(user)?;
-        let (highest, place) = match &self.database {
+        let (highest, databases) = match &self.database {
             Some(database) => (owner.role_on(database), database.as_str()),
             None => (owner.grants.values().max().copied(), "any database"),
         };
         let asked = self.role.as_ref().and_then(|role| role.parse::<Permission>().ok());
         let limit = match highest {
-            None => format!("no role on {place}, so the token can do nothing"),
+            None => format!("no role on {databases}, so the token can do nothing"),
             Some(role) if Some(role) < asked => {
-                format!("no higher role than {role} on {place}, so neither has the token")
+                format!("no higher role than {role} on {databases}, so neither has the token")
             }
             Some(_) => return None,
         };
@@ -223,6 +223,7 @@ impl Access {
         check_user_name(name)?;
         let mut statements =
             vec![statement("INSERT OR IGNORE INTO users(name) VALUES(?)", params![name])];
+
         if change.remove_password {
             if change.password.is_some() {
                 return refuse("give either a password or remove_password");
@@ -242,6 +243,7 @@ impl Access {
             Some(password) if expected == Expected::New => self.has_password(name, password).await,
             _ => true,
         };
+
         self.change(|rules| {
             // Otherwise a mistyped name would add a user, and the meant one would stay as it is.
             if change.remove_password || expected == Expected::Existing {
@@ -252,6 +254,8 @@ impl Access {
             if present.is_none() {
                 check_count(tables.users.size() + 1, rows_max(&self.member), "users")?;
             }
+
+            // Adding a user again succeeds if it changes nothing, so a request can be repeated.
             if let Some(present) = present.filter(|_| expected == Expected::New) {
                 let has_roles = |roles: &BTreeMap<String, String>| {
                     let grants = present.grants.iter().map(|(on, role)| (on, role.name()));
@@ -264,6 +268,7 @@ impl Access {
                     )));
                 }
             }
+
             let Some(roles) = &change.roles else { return Ok(statements) };
             let replaced = present.map_or(0, |user| user.grants.len());
             // Also above a limit that was lowered, a role can be taken away.
@@ -384,7 +389,7 @@ impl Access {
         let secret = self.tls.as_ref().and_then(|tls| tls.secret());
         let Some(line) = secret.as_ref().and_then(Secret::only_line) else { return refused() };
         let (id, hash) = invitation_hash(&request.invitation, line);
-        // The check in memory keeps strangers away from SQL and from consensus.
+        // The check in memory keeps callers without an invitation away from SQL and from consensus.
         if !self.rules().tables().has_invitation(&hash) {
             return refused();
         }
@@ -425,6 +430,9 @@ impl Access {
         if self.member.leading_term().is_err() {
             return Ok(());
         }
+
+        // A new cluster gets its first admin. The token goes to the file first, because a crash
+        // after the commit would otherwise lock everybody out.
         if self.is_on_by_default && rules.tables().is_on.is_none() && self.is_new().await? {
             let token = first_token.get_or_insert_with(|| caller::draw(TOKEN)).clone();
             let (disk, line) = (disk.clone(), format!("{token}\n"));
@@ -436,10 +444,11 @@ impl Access {
             })
             .await?;
         }
-        match self.new_certificates(&rules).is_empty() {
-            true => Ok(()),
-            false => self.change(|rules| Ok(self.new_certificates(rules))).await,
+
+        if self.new_certificates(&rules).is_empty() {
+            return Ok(());
         }
+        self.change(|rules| Ok(self.new_certificates(rules))).await
     }
 
     /// True when the cluster has no setting for access, as a quorum confirms.
@@ -449,7 +458,7 @@ impl Access {
         Ok(self.rules().tables().is_on.is_none())
     }
 
-    /// Returns the statements that note the certificates of new members, and forget old members.
+    /// Returns the statements that record the certificates of new members, and forget old members.
     fn new_certificates(&self, rules: &Rules) -> Vec<BatchStatement> {
         let Some(own) = self.tls.as_ref().and_then(|tls| tls.own_name()) else { return Vec::new() };
         let (members, noted) = (self.member.core().view().members, &rules.tables().certificates);
@@ -463,7 +472,8 @@ impl Access {
     }
 }
 
-/// The hash includes the secret. So no invitation from before a change gets the new secret.
+/// The hash includes the secret. So an invitation that was made before the secret changed does not
+/// get the new one.
 fn invitation_hash(invitation: &str, secret: &str) -> (String, caller::Hash) {
     id_and_hash(&format!("{invitation} {secret}"))
 }

@@ -10,6 +10,7 @@
 //! | `rules` | the decision |
 //! | `manage` | on the leader: changes of users, tokens and invitations |
 //! | `accounts` | on the leader: export and import of all users |
+//! | `dropped` | on the leader: the roles and tokens of dropped databases |
 //! | `passwords` | the slow check of a password, and its limits |
 //!
 //! The rules for single SQL statements are in `sqlite::guard`. It gets a permission from here.
@@ -46,7 +47,7 @@ pub(crate) use manage::{Expected, TokenScope, UserChange};
 pub(crate) use rules::{Denied, Need, Rules};
 pub(crate) use tables::ALL;
 
-/// Longest time between two looks at the node's own database.
+/// Longest time between two checks of the node's own database.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Longest wait for newer rules before a token is refused. The leader may have just made the token.
@@ -76,7 +77,7 @@ pub struct Access {
     /// Held while the leader changes the rules.
     changing: tokio::sync::Mutex<()>,
     passwords: passwords::Passwords,
-    /// Places for requests that wait although their caller is not admitted.
+    /// Permits for requests that wait although their caller is not admitted.
     waiting: Semaphore,
     /// Name in the certificate that each peer has shown last.
     seen: Mutex<BTreeMap<NodeId, String>>,
@@ -176,9 +177,10 @@ impl Access {
 
     /// Checks that the peer `id` shows the certificate that it showed when it joined.
     pub(crate) fn check_peer(&self, id: NodeId, name: &str) -> Result<(), String> {
-        if let Some(noted) = self.rules().certificate_of(id).filter(|noted| *noted != name) {
+        if let Some(recorded) = self.rules().certificate_of(id).filter(|recorded| *recorded != name)
+        {
             return Err(format!(
-                "node {id} must show a certificate for {noted}, not for {name}: if the new name is \
+                "node {id} must show a certificate for {recorded}, not for {name}: if the new name is \
                  right, run `quire cluster rename-certificate {id} {name}`"
             ));
         }
@@ -190,8 +192,8 @@ impl Access {
         Ok(())
     }
 
-    /// Remembers the contact, because the member's status forgets it when the member's role changes:
-    /// a new leader has heard no quorum yet, and a former one no other leader.
+    /// Remembers the contact, because the member's status forgets it when the member's role
+    /// changes: a new leader has heard no quorum yet, and a former one no other leader.
     fn has_recent_contact(&self) -> bool {
         let (heard, now) = (self.member.status().heard, Instant::now());
         let mut fresh_until = self.fresh_until.lock();
@@ -224,7 +226,7 @@ impl Access {
         }
     }
 
-    /// Keeps the rules fresh. On the leader, also sets up a new cluster and notes certificates.
+    /// Keeps the rules fresh. On the leader, also sets up a new cluster and records certificates.
     pub(crate) async fn keep(self: Arc<Access>, disk: Arc<dyn Disk>) {
         let mut leadership = self.member.watch_leadership();
         let (mut first_token, mut last_leader) = (None, None);

@@ -118,7 +118,7 @@ impl Access {
         (user, password): (&str, &str),
     ) -> bool {
         // Even a remembered password waits its turn. Otherwise a quick answer would reveal a right
-        // guess, and the caller could leave all slow ones.
+        // guess, and the caller could abandon each guess that gets a slow one.
         let Some(turn) = self.wait_for_turn(from).await else { return false };
         let stored = self.stored_hash(user);
         let key = id_and_hash(&format!("{} {stored} {password}", self.passwords.salt)).1;
@@ -137,7 +137,8 @@ impl Access {
         true
     }
 
-    /// True if `user` has exactly this password. The caller is an admin, so guesses need no brake.
+    /// True if `user` has exactly this password. The caller is an admin, so guesses need no rate
+    /// limit.
     pub(super) async fn has_password(&self, user: &str, password: &str) -> bool {
         let stored = self.stored_hash(user);
         let password = password.to_owned();

@@ -66,7 +66,6 @@ pub(crate) struct Rules {
     is_outdated: bool,
 }
 
-/// A user as operators see it.
 impl Rules {
     /// Returns the rules of a member that has read none yet.
     pub(super) fn unknown() -> Rules {
@@ -133,8 +132,8 @@ impl Rules {
                 let granted =
                     user.role_on(database).filter(|_| only.is_none_or(|it| it == database));
                 granted.map(|role| role.min(role_max)).filter(|it| *it >= needed).ok_or_else(|| {
-                    let place = if database == ALL { "all databases" } else { database };
-                    Denied::Lacks(format!("{} lacks the role {needed} on {place}", who()))
+                    let databases = if database == ALL { "all databases" } else { database };
+                    Denied::Lacks(format!("{} lacks the role {needed} on {databases}", who()))
                 })
             }
         }
@@ -184,6 +183,7 @@ impl Rules {
         (roles.collect(), tokens.map(|(id, _)| id.clone()).collect())
     }
 
+    /// Returns the users as operators see them.
     pub(crate) fn users(&self) -> Vec<answers::User> {
         let mut tokens: BTreeMap<&str, Vec<answers::Token>> = BTreeMap::new();
         for (id, Token { user, database, role, expires, .. }) in &self.tables.tokens {

@@ -1,8 +1,8 @@
 //! The users, roles and tokens of `_quire`, as a member keeps them in memory.
 //!
 //! A service with a token for each tenant changes these tables often, and they are large. So a
-//! member reads only the changed rows. Followers get pages and not rows, so triggers note the key of
-//! each changed row in the table `rule_changes`. They also fire while an earlier build leads.
+//! member reads only the changed rows. Followers get pages and not rows, so triggers record the key
+//! of each changed row in the table `rule_changes`. They also fire while an earlier build leads.
 //!
 //! *Invariant*: a value of [`Tables`] equals a complete reading of one version of the database.
 
@@ -20,13 +20,13 @@ use quire_store::pages::Store;
 /// Name in a grant that stands for all databases, and for the cluster itself.
 pub(crate) const ALL: &str = "*";
 
-/// The tables whose changes are noted: the kind of a note, and the column of its key. No statement
-/// changes such a column.
+/// The tables whose changes are recorded, each with its `kind` in `rule_changes` and the column of
+/// its key. No statement changes such a column.
 const NOTED: [(&str, &str, &str); 3] =
     [("users", "user", "name"), ("grants", "user", "user"), ("tokens", "token", "id")];
 
-/// Notes that `rule_changes` keeps. A member that has missed more reads all rows.
-const NOTES_MAX: u32 = 1000;
+/// Rows that `rule_changes` keeps. A member that has missed more reads all rows.
+const CHANGES_MAX: u32 = 1000;
 
 /// Returns the statements that create the index and the triggers of the tables, unless they exist.
 pub(super) fn index_and_triggers() -> Vec<String> {
@@ -41,7 +41,7 @@ pub(super) fn index_and_triggers() -> Vec<String> {
     }
     all.push(format!(
         "CREATE TRIGGER IF NOT EXISTS forget_rule_changes AFTER INSERT ON rule_changes BEGIN \
-         DELETE FROM rule_changes WHERE number <= new.number - {NOTES_MAX}; END"
+         DELETE FROM rule_changes WHERE number <= new.number - {CHANGES_MAX}; END"
     ));
     all
 }
@@ -52,7 +52,7 @@ enum Reading {
     /// All rows of a database that an earlier build has left without `rule_changes`.
     WithoutNotes,
     All,
-    /// The small tables, and the users and tokens of the notes after this number.
+    /// The small tables, and the users and tokens that `rule_changes` names after this number.
     After(i64),
 }
 
@@ -100,7 +100,7 @@ pub(super) struct Tables {
     store: Weak<Store>,
     /// Its version, which is 0 without a database. `None` before the first reading.
     version: Option<u64>,
-    /// Number of the last note that was read. `None` if the database has no notes.
+    /// Number of the last row of `rule_changes` that was read. `None` without that table.
     last_note: Option<i64>,
     /// Stored setting: true for access control. `None` if the cluster has no setting.
     pub is_on: Option<bool>,
@@ -121,7 +121,7 @@ pub(super) struct Tables {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct User {
     pub password: Option<String>,
-    /// Roles by the name of a database, by a set, or by [`ALL`].
+    /// Roles by the name of a database, by a database set such as `t_*`, or by [`ALL`].
     pub grants: BTreeMap<String, Permission>,
     /// The roles on sets again, by their prefixes.
     on_sets: BTreeMap<String, Permission>,

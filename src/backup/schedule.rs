@@ -6,7 +6,7 @@
 //! A schedule belongs to a name. While no database has that name, the schedule *waits*.
 //!
 //! *Invariant*: a schedule's row shows a success only after its backups were read back. A failed
-//! run is logged, shown in its row, and repeated. Every member reports it as a concern.
+//! run is logged, shown in its row, and repeated. Every member reports it as an alarm.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -58,7 +58,8 @@ const RUN_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Longest destination, and longest stored error, in bytes or characters.
 const TEXT_MAX: usize = 1000;
 
-/// Returns the schedules that write to the place `to`. Those with that very spelling come first.
+/// Returns the schedules that write to the destination `to`, however it is spelled. Those with that
+/// very spelling come first.
 async fn find_at(schedules: Vec<ScheduleStatus>, to: &str) -> Vec<Schedule> {
     let destinations = schedules.iter().map(|it| it.schedule.destination.to_string()).collect();
     let verdicts = destination::find_same(to, destinations).await;
@@ -109,6 +110,7 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
         let name = DatabaseName::new(&database.to_string_lossy());
         member.existing(&name.map_err(|error| Failure::Refused(error.to_string()))?).await?;
     }
+
     member.confirm_by_quorum().await?;
     // The test comes first, because it makes the directory that a link or `..` may lead to.
     test_destination(member, &destination::plain(to)).await?;
@@ -132,12 +134,14 @@ pub(crate) async fn add(member: &Arc<Member>, schedule: &Schedule) -> Result<(),
             return refuse("there are too many schedules: use one for all databases".into());
         }
     }
+
     let stored = stored.unwrap_or_else(|| destination::plain(to).as_str().into());
     write(member, &BACKUP_SCHEDULES.create_sql(), Vec::new()).await?;
     write(member, ADD, params![database, stored, every_ms, keep]).await
 }
 
-/// True if `set` is a set, and `other` is another set within it or one of its databases.
+/// True if `set` is a database set such as `t_*`, and `other` is another set within it or one of
+/// its databases.
 fn covers(set: &Text, other: &Text) -> bool {
     let Ok(Some(parsed)) = DatabaseSet::parse(&set.to_string_lossy()) else { return false };
     set != other && other.to_string_lossy().starts_with(parsed.prefix())
@@ -201,8 +205,9 @@ pub(crate) async fn remove(
     write(member, REMOVE, params![database, found.destination]).await
 }
 
-/// Gives the new name of a database its schedules. Those of the old name stay, and wait. Under
-/// neither name is the last backup one of the database that has it, so the next run is due at once.
+/// Gives the new name of a database its schedules. Those of the old name stay, and wait. Under both
+/// names, the last backup is of another database than the one with that name, so the next run is
+/// due at once.
 pub(crate) async fn rename(member: &Arc<Member>, from: &str, to: &str) -> Result<(), Failure> {
     let has_name =
         |it: &ScheduleStatus| [Some(from), Some(to)].contains(&it.schedule.database.as_str());
@@ -269,7 +274,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     futures::future::join(start_runs(member.clone()), report_failures(member)).await;
 }
 
-/// Keeps this member's concern equal to the schedules' rows.
+/// Keeps this member's alarm equal to the schedules' rows.
 async fn report_failures(member: Arc<Member>) {
     let mut seen = None;
     loop {
@@ -281,7 +286,7 @@ async fn report_failures(member: Arc<Member>) {
         }
         let Ok(schedules) = read(&member, ReadLevel::Local).await else { continue };
         seen = version;
-        // Any user may read a concern, so it has neither the destination nor the error.
+        // Any user may read an alarm, so it has neither the destination nor the error.
         let failed = schedules.iter().find(|it| !it.error.as_bytes().is_empty());
         let text = failed.map(|it| {
             let database = &it.schedule.database;
@@ -308,15 +313,18 @@ async fn start_runs(member: Arc<Member>) {
                 forget_failure(&member, status).await;
                 continue;
             }
+
             let database = holder(&member, &status.schedule);
             let last = last_runs.get(&name(&status.schedule));
             let last = last.filter(|last| (last.term, last.database) == (term, database));
-            // A row without its noted success was removed, and added again.
+            // A row that lacks the success which this leader has stored was removed, and added
+            // again.
             let last =
                 last.filter(|last| last.outcome != Outcome::Noted || status.succeeded_ms > 0);
             if !is_due(&member, status, last) {
                 continue;
             }
+
             let every = Duration::from_millis(status.schedule.every_ms);
             let failing_for = match last {
                 Some(last) => last.failing_for.map(|time| time + began.saturating_sub(last.at)),
@@ -329,6 +337,7 @@ async fn start_runs(member: Arc<Member>) {
                 _ = leadership.wait_for(|now| now.open_term != Some(term)) => break,
                 outcome = run(&member, status, &schedules, failing_for) => outcome,
             };
+
             let succeeded = outcome != Outcome::Failed;
             let at = if succeeded { began } else { member.env().clock.monotonic() };
             let failing_for =
@@ -345,7 +354,7 @@ async fn start_runs(member: Arc<Member>) {
 async fn forget_failure(member: &Arc<Member>, status: &ScheduleStatus) {
     if !status.error.as_bytes().is_empty() {
         let Schedule { database, destination, .. } = &status.schedule;
-        // The next look tries again.
+        // The next check tries again.
         let _ = write(member, FAILED, params![database, destination, ""]).await;
     }
 }
@@ -381,8 +390,8 @@ fn is_due(member: &Member, status: &ScheduleStatus, last: Option<&LastRun>) -> b
     has_paused && (status.succeeded_ms == 0 || clock.unix().abs_diff(succeeded) >= every)
 }
 
-/// Makes the backups of a schedule, and notes the result in its row.
-/// `failing_for` is the time since the start of the failed run that this one repeats.
+/// Makes the backups of a schedule, and records the result in its row. `failing_for` is the time
+/// since the start of the failed run that this one repeats.
 async fn run(
     member: &Arc<Member>,
     status: &ScheduleStatus,
@@ -448,7 +457,7 @@ async fn run(
         }
     };
     if let Err(error) = write(member, sql, row).await {
-        tracing::warn!(%database, %destination, %error, "cannot note the result of a backup");
+        tracing::warn!(%database, %destination, %error, "cannot record the result of a backup");
         return unnoted;
     }
     if made_by.is_some() { Outcome::Noted } else { Outcome::Failed }

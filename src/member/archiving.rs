@@ -1,6 +1,7 @@
 //! What the rest of a member must know of the continuous archives, which `backup::history` writes.
 //!
-//! *Invariant*: until a member has learned more, the archives need its whole log.
+//! *Invariant*: until a member knows how far each archive has come, it keeps its whole log for
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +25,7 @@ pub(crate) struct Archiving {
     needs: AtomicU64,
     /// On the leader: the state of each archive.
     pub states: Mutex<BTreeMap<ArchiveKey, Arc<watch::Sender<ArchiveState>>>>,
-    /// On the leader: says so if a copy of the cluster writes to the same archives.
+    /// On the leader: the warning, if a copy of the cluster writes to the same archives.
     pub fork: Mutex<Option<String>>,
     /// On the leader: held while the rows of the archives are changed.
     pub settings: tokio::sync::Mutex<()>,
@@ -33,7 +34,7 @@ pub(crate) struct Archiving {
 }
 
 impl Archiving {
-    /// True while any database has an archive. The leader then puts stamps into the log.
+    /// True while any database has an archive. The leader then puts timestamps into the log.
     pub(crate) fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
     }
@@ -83,7 +84,7 @@ pub(crate) struct Parked {
 #[derive(Clone, Default)]
 pub(crate) struct ArchiveState {
     pub database: String,
-    /// The set whose rule covers the database's name at this destination.
+    /// The database set, such as `t_*`, whose rule covers the database's name at this destination.
     pub set: Option<String>,
     pub keep: Duration,
     /// The shortest time between two segments with commits.
@@ -99,13 +100,13 @@ pub(crate) struct ArchiveState {
     pub turn_at: Duration,
     /// Changed pages since the last backup.
     pub replay: u64,
-    /// At the last look, the archive had a backup that leads to its last version.
+    /// At the last check, the archive had a backup that leads to its last version.
     pub has_backup: bool,
     pub parked: Option<Parked>,
     pub is_dropped: bool,
     /// Times at which the archive began again after a gap, in milliseconds since 1970.
     pub gaps: BTreeSet<u64>,
-    /// At the last look: the last time that two sides of a fork have, or 0.
+    /// At the last check: the last time that both timelines of a fork have, or 0.
     pub forked_until_ms: u64,
     /// Fingerprints of the keys that open the newest version, if known, and of the cluster's keys.
     pub keys: Option<String>,
@@ -122,7 +123,7 @@ pub(crate) struct ArchiveState {
     /// Numbers of the last request to look for lost files, and of the last one that was met.
     pub checks_asked: u64,
     pub checks_done: u64,
-    /// The same for requests to write a new backup, and the last one whose look has failed.
+    /// The same for requests to write a new backup, and the last one whose attempt has failed.
     pub backups_asked: u64,
     pub backups_done: u64,
     pub backups_failed: u64,

@@ -1,6 +1,6 @@
-//! Lasting failures that an operator must hear of, from tasks that no client waits for.
+//! Alarms: lasting failures that an operator must hear of, from tasks that no client waits for.
 //!
-//! *Invariant*: a concern shows in `quire health`, in `/cluster` and in `quire_concerns` until the
+//! *Invariant*: an alarm shows in `quire health`, in `/cluster` and in `quire_concerns` until the
 //! task that reported it withdraws it.
 
 use std::collections::BTreeMap;
@@ -65,8 +65,8 @@ impl Concern {
         }
     }
 
-    /// True if the node fails its probes. The other concerns are warnings: a bucket that is down
-    /// must not make an orchestrator take every member out of service.
+    /// True if the node fails its probes. The other alarms are warnings: a bucket that is down must
+    /// not make an orchestrator take every member out of service.
     fn is_unhealthy(self) -> bool {
         matches!(self, Concern::LostWrites | Concern::Checkpoints)
     }
@@ -82,7 +82,7 @@ struct Report {
 pub(crate) struct Concerns(Mutex<BTreeMap<Concern, Report>>);
 
 impl Concerns {
-    /// Sets the text of a concern: what failed, why, and what to do. `None` withdraws it.
+    /// Sets the text of an alarm: what failed, why, and what to do. `None` withdraws it.
     pub(crate) fn report(&self, concern: Concern, text: Option<String>) {
         let mut all = self.0.lock();
         match text {
@@ -93,7 +93,7 @@ impl Concerns {
         };
     }
 
-    /// Like [`Concerns::report`], but the node passes its probes for any kind of concern.
+    /// Like [`Concerns::report`], but the node passes its probes for any kind of alarm.
     pub(crate) fn warn(&self, concern: Concern, text: String) {
         self.0.lock().insert(concern, Report { text, is_unhealthy: false });
     }
@@ -106,7 +106,7 @@ impl Concerns {
         self.0.lock().get(&concern).map(|it| it.text.clone())
     }
 
-    /// Returns the gravest concern that makes the node unhealthy.
+    /// Returns the gravest alarm that makes the node unhealthy.
     pub(crate) fn failure(&self) -> Option<String> {
         self.0.lock().values().find(|it| it.is_unhealthy).map(|it| it.text.clone())
     }

@@ -13,7 +13,8 @@ pub struct Description {
     pub may_lead: bool,
     /// True if the member admits clients, and is not giving up its vote.
     pub lets_in: bool,
-    /// True if the member has started from a copy, and is not settled yet.
+    /// True if the member has started from a copy of its directory, and the cluster has neither
+    /// vouched for it nor recorded that all voters are copies.
     pub(crate) is_copy: bool,
     /// Number of the member's failure domain. Nodes with the same number can fail together.
     pub failure_domain: u64,

@@ -31,7 +31,7 @@ const RECENT: Duration = Duration::from_secs(60);
 
 pub(super) const TICK: Duration = Duration::from_millis(500);
 
-/// Pause between two looks for the end of earlier calls.
+/// Pause between two checks whether earlier calls have ended.
 const PAUSE: Duration = Duration::from_millis(5);
 
 #[derive(Default)]
@@ -184,7 +184,7 @@ impl DiskWatch {
     }
 }
 
-/// A disk or a file whose changes are noted in [`Calls`]. Reads are too many to be noted.
+/// A disk or a file whose writing calls are tracked in [`Calls`]. Reads are too many to track.
 struct Watched<T: ?Sized> {
     inner: Arc<T>,
     calls: Arc<Mutex<Calls>>,

@@ -404,7 +404,7 @@ impl Member {
     }
 
     delegate! { diagnosis:
-        /// Notes that this node accepted an append from `leader`.
+        /// Records that this node accepted an append from `leader`.
         pub(crate) fn heard_leader(&self, leader: NodeId);
         pub fn status(&self) -> ClusterStatus;
         pub(crate) fn note_stopping(&self);

@@ -8,7 +8,7 @@ use super::Failure;
 use super::shared::Shared;
 use quire_base::{MemberInfo, NodeId};
 
-/// A version without its last number, which changes no form.
+/// A version without its patch number, because a patch release changes no stored form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Release {
     pub major: u32,

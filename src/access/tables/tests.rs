@@ -79,13 +79,13 @@ fn a_change_reads_only_its_own_rows() {
     stored.add_tokens("new", 1);
     stored.run("DELETE FROM tokens WHERE id = 'old7'");
     let tables = stored.update(tables, 0);
-    assert_eq!(stored.rows_read.get(), 4, "the range of the notes, two notes, and one token");
+    assert_eq!(stored.rows_read.get(), 4, "the range of the changes, two changes, and one token");
     assert!(tables.tokens.contains_key("new1") && !tables.tokens.contains_key("old7"));
 }
 
 #[test]
-fn a_revocation_counts_also_after_its_note_is_forgotten() {
-    for later in [NOTES_MAX - 1, NOTES_MAX] {
+fn a_revocation_counts_also_after_its_change_is_forgotten() {
+    for later in [CHANGES_MAX - 1, CHANGES_MAX] {
         let stored = Stored::new();
         stored.add_tokens("old", 1);
         let tables = stored.update(Tables::default(), 0);
@@ -97,7 +97,7 @@ fn a_revocation_counts_also_after_its_note_is_forgotten() {
 }
 
 #[test]
-fn the_tables_of_an_earlier_build_are_read_whole_until_they_have_notes() {
+fn the_tables_of_an_earlier_build_are_read_whole_until_changes_are_tracked() {
     let stored = Stored::with(&schema()[..6].join(";"));
     stored.add_tokens("old", 2);
     let tables = stored.update(Tables::default(), 0);
@@ -110,7 +110,7 @@ fn the_tables_of_an_earlier_build_are_read_whole_until_they_have_notes() {
 }
 
 #[test]
-fn the_stored_sample_has_a_role_on_a_set_and_notes() {
+fn the_stored_sample_has_a_role_on_a_set_and_tracked_changes() {
     let stored = Stored::with(include_str!("../../../cluster-tests/data/rule-changes-1.sql"));
     stored.run(&schema().join(";"));
     let tables = stored.update(Tables::default(), 0);

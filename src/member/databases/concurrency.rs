@@ -59,7 +59,8 @@ impl Concurrency {
     }
 
     /// Wakes the proposer for the commit of a concurrent transaction. An entry costs the members as
-    /// much processor time as a transaction. So in a crowd, this waits a moment for a quarter of it.
+    /// much processor time as a transaction. So if many are open, this waits a moment until a
+    /// quarter of them have committed.
     pub(super) fn gather(&self, proposer: &Arc<Notify>) {
         let (crowd, count) =
             (self.rowids.users(), self.gathered.fetch_add(1, Ordering::SeqCst) + 1);

@@ -94,9 +94,11 @@ pub struct Database {
     watched: Mutex<Option<((u64, u64), NextVersion)>>,
     /// In the node's own database: the rows of `foreign_keys_off`, and their version.
     pub(crate) keys_off: Mutex<Option<(u64, CachedRows)>>,
-    /// The level for clients that name none, and the version of `_quire` that it was read from.
+    /// The read level for clients that name none, and the version of `_quire` that it was read
+    /// from.
     pub(crate) read_level: Mutex<Option<(u64, ReadLevel)>>,
-    /// The end of a table of remembered requests, after that table and the version that was read.
+    /// The end position of a table of remembered requests, with the name of that table and the
+    /// version at which it was read.
     pub(crate) requests_end: Mutex<Option<((&'static str, u64), i64)>>,
 }
 
@@ -166,6 +168,7 @@ impl Database {
                 .map(|max| TimeLimit { clock: env.clock.clone(), max }),
             requests: requests.clone(),
         };
+
         let (of, writer, pays) = (store.clone(), base.clone(), idle.clone());
         let concurrency = Concurrency::default();
         let rowids = concurrency.rowids.clone();
@@ -182,6 +185,7 @@ impl Database {
                 }
             }
         });
+
         // A renaming changes the name before the counter. So the counter must be read first.
         let (names_lost, name) = (store.names_lost(), store.name());
         Arc::new(Database {
@@ -287,7 +291,7 @@ impl Database {
         !self.slow.is_empty() && self.slow.has(shape())
     }
 
-    /// Notes that a statement of this shape is slow, or is slow no longer.
+    /// Marks a statement of this shape as slow, or as slow no longer.
     pub(crate) fn note_slow(&self, shape: u64, slow: bool) {
         self.slow.set(shape, slow);
     }

@@ -53,7 +53,7 @@ impl ImportTarget {
     }
 }
 
-/// Which database of its name an import may replace.
+/// Whether an import may replace a database that has its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replace {
     None,
@@ -194,7 +194,7 @@ impl Databases {
         self.rename_import(id, target, replaces, term).await
     }
 
-    /// Like [`Databases::name_import`], in the place of the database that was found in `term`.
+    /// Like [`Databases::name_import`], if the caller has found the database to replace in `term`.
     pub(crate) async fn rename_import(
         &self,
         id: DatabaseId,
@@ -202,7 +202,7 @@ impl Databases {
         replaces: Option<DatabaseId>,
         term: u64,
     ) -> Result<(), Failure> {
-        // The file may have results of requests, written at any time until now.
+        // The file may have stored results of request ids, written at any time until now.
         self.requests.note_written(id, self.shared.now());
         if replaces == Some(id) {
             // The entry of an earlier attempt was applied meanwhile.
@@ -272,7 +272,7 @@ impl Databases {
 
     fn no_import(&self) -> Failure {
         Failure::Refused(format!(
-            "the import is gone: it was cancelled, or it was silent for {} (timeouts.import)",
+            "the import is gone: it was cancelled, or it was idle for {} (timeouts.import)",
             humantime::format_duration(self.shared.config.timeouts.import)
         ))
     }

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use super::database::Database;
 use quire_base::DatabaseId;
 
-/// Most databases that one new database looks at, to find those that can be closed. Many may be in
-/// use, and the look holds the lock that each request takes.
+/// Most databases that are checked for eviction when one more is opened. Many may be in use, and
+/// the search holds the lock that each request takes.
 const LOOKS_MAX: usize = 16;
 
 #[derive(Default)]

@@ -3,7 +3,7 @@
 //! A node cannot tell a frozen client from one that waits for a payment service. So a holder that
 //! reaches an extensible limit is not ended at once:
 //!
-//! - An idle holder gets a *grace*, until the first waiting client would give up.
+//! - An idle holder gets a grace period (*grace*), until the first waiting client would give up.
 //! - A working holder gets *overtime*, until the first *patient* client would give up. A patient
 //!   client has a timeout longer than the limit. The others fail meanwhile, as they do in SQLite.
 //!
@@ -95,7 +95,7 @@ impl Stopwatch {
         self.running_since = runs.then_some(now);
     }
 
-    /// Returns the time until the watch shows `max`, or `None` if it stands below that.
+    /// Returns the time until the watch shows `max`, or `None` if it is stopped below that.
     fn until(&self, max: Duration, now: Duration) -> Option<Duration> {
         let left = max.saturating_sub(self.read(now));
         (left.is_zero() || self.running_since.is_some()).then_some(left)
@@ -110,7 +110,7 @@ struct Grace {
     has_lost_client: bool,
 }
 
-/// What the present holder has cost the others.
+/// How long the present holder has kept others waiting, and the extensions that it has got.
 #[derive(Default)]
 struct Tenure {
     clients_waited: Stopwatch,
@@ -118,7 +118,8 @@ struct Tenure {
     grace: Option<Grace>,
     overtime_since: Option<Duration>,
     migration_since: Option<Duration>,
-    /// A holder may wake from a grace only to freeze. Clients stay until that would show.
+    /// A holder may send one statement during its grace, and then freeze again. So no client gives
+    /// up before this time, by which the holder would be found idle again.
     watched_until: Duration,
 }
 

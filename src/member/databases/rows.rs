@@ -3,7 +3,8 @@
 //!
 //! A `u64` is stored as the `i64` with the same bits, because ids and hashes use all 64.
 //!
-//! *Invariant*: no value is converted to another SQL type. For example, the text `'7'` is no number.
+//! *Invariant*: no value is converted to another SQL type. For example, the text `'7'` is no
+//! number.
 
 use crate::sqlite::Value;
 use quire_base::DatabaseName;

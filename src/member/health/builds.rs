@@ -91,7 +91,9 @@ impl Builds {
             (reports.concern(), !reports.0.is_empty())
         };
         if concern != self.shared.concerns.text(Concern::Build) {
-            concern.iter().for_each(|concern| tracing::warn!("{concern}"));
+            if let Some(text) = &concern {
+                tracing::warn!("{text}");
+            }
             self.shared.concerns.report(Concern::Build, concern);
         }
         if has_reports || !preupdate::IS_BUILT_IN {
@@ -136,7 +138,7 @@ impl Builds {
         }
     }
 
-    /// Sends this member's report to all others, and notes their reports.
+    /// Sends this member's report to all others, and stores their reports.
     async fn exchange_builds(&self) {
         let exchange = |MemberInfo { id, address, .. }| async move {
             let own = self.own_build();
@@ -156,14 +158,14 @@ mod tests {
 
     /// The bytes are those that docs/format.md shows.
     #[test]
-    fn a_missing_hook_is_a_concern_while_a_database_records() {
+    fn a_missing_hook_is_an_alarm_while_a_database_records() {
         let (mut reports, shop) = (Reports::default(), DatabaseName::new("shop").unwrap());
         assert_eq!((&encode(None)[..], &encode(Some(&shop))[..]), (&b"\x01"[..], &b"\x01shop"[..]));
         reports.note(2, b"\x01", Duration::ZERO);
         assert_eq!(reports.concern(), None);
         reports.note(3, b"\x01shop", REPORT_EVERY);
-        let concern = reports.concern().unwrap();
-        assert!(concern.contains("nodes [2, 3] ") && concern.contains(" shop "), "{concern}");
+        let text = reports.concern().unwrap();
+        assert!(text.contains("nodes [2, 3] ") && text.contains(" shop "), "{text}");
         reports.expire(REPORT_VALID_FOR);
         assert!(reports.concern().unwrap().contains("nodes [3] "));
         reports.note(3, b"", REPORT_VALID_FOR);

@@ -89,8 +89,8 @@ pub struct ClusterStatus {
     /// Time since this node heard that leader. On the leader: since a quorum answered.
     pub heard: Option<Duration>,
     pub members: Vec<MemberStatus>,
-    /// Reason why this node hears no leader or, as the leader, no quorum. A silent node gives no
-    /// reason.
+    /// Reason why this node hears no leader or, as the leader, no quorum. A node that may have
+    /// forgotten its votes gives no reason.
     pub why: Option<String>,
     /// Reason why this node does not serve, other than a missing leader. Example: a full disk.
     pub wrong: Option<String>,
@@ -140,6 +140,7 @@ impl Diagnosis {
             if is_founding {
                 continue;
             }
+
             let is_leaderless = self.is_leaderless(&view);
             self.was_leaderless.store(is_leaderless, Ordering::Relaxed);
             if !is_leaderless || !self.speaks() {
@@ -151,6 +152,7 @@ impl Diagnosis {
                 last_led = Instant::now();
                 continue;
             }
+
             self.contacts.ask_around(&view).await;
             let why = self.why(&view);
             // An election or a join between distant members takes seconds.
@@ -204,13 +206,13 @@ impl Diagnosis {
         cause.is_some()
     }
 
-    /// Notes that this node accepted an append from `leader`.
+    /// Records that this node accepted an append from `leader`.
     pub(crate) fn heard_leader(&self, leader: NodeId) {
         *self.heard.lock() = Some((leader, Instant::now()));
     }
 
     /// Returns for how long this node has heard no leader or, as the leader, no quorum. Returns
-    /// `None` until that silence is long enough to be a fault.
+    /// `None` until that time is long enough to be a fault.
     pub(crate) fn time_without_leader(&self) -> Option<Duration> {
         if !self.was_leaderless.load(Ordering::Relaxed) {
             return None;
@@ -267,16 +269,18 @@ impl Diagnosis {
         ClusterStatus { term: view.term, leader, heard, members, why, wrong }
     }
 
-    /// Returns false while this node is silent or unsure: it may have forgotten its votes.
+    /// Returns false while this node is recovering, or is an unverified copy: it may have forgotten
+    /// its votes.
     ///
-    /// A silent node gives no reason for a missing leader, because the reason would be wrong.
-    /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But a
-    /// silent node does not vote. Nor does a removed one, which no leader calls any more.
+    /// Such a node gives no reason for a missing leader, because the reason would be wrong.
+    /// `Diagnosis::why` counts one vote for this node and for each voter that answers a ping. But
+    /// this node does not vote. Nor does a removed one, which no leader calls any more.
     fn speaks(&self) -> bool {
         self.abstention().is_empty() && !self.membership.is_removed()
     }
 
-    /// Answers `Question::Abstention`.
+    /// Answers `Question::Abstention`, which is the ping of this module: returns why this node
+    /// would not vote, or an empty text. Only a leader without a quorum pings its followers.
     pub(crate) fn answer_abstention(&self, from: NodeId) -> &'static str {
         let heard = *self.heard.lock();
         if heard.is_some_and(|(leader, _)| leader == from) {
@@ -299,7 +303,8 @@ impl Diagnosis {
     }
 
     /// Returns the reason why the cluster cannot count on this node while the next one restarts. A
-    /// gate that only waits for the others is none, because they must restart for it to open.
+    /// schema gate that only waits for the others is no such reason, because they must restart for
+    /// it to open.
     pub(crate) async fn why_not_rolled_out(&self, reads: &Reads) -> Option<String> {
         // A script that has just sent the signal must not take this process for the next one.
         let stopping = self.is_stopping.load(Ordering::Relaxed).then(|| "it stops".to_owned());
@@ -368,8 +373,8 @@ impl Diagnosis {
     }
 
     /// Returns the reason why clients should use another node, other than a missing leader. If most
-    /// disks hang, no node is better than this one, and it can still answer reads. Nor is any better
-    /// than a leader that the others cannot dial.
+    /// disks hang, no node is better than this one, and it can still answer reads. Nor is any
+    /// better than a leader that the others cannot dial.
     pub(crate) fn why_out_of_service(&self) -> Option<String> {
         self.why_unfit().or_else(|| self.lag.why_just_started())
     }
@@ -413,16 +418,16 @@ impl Diagnosis {
 
     /// True if this node is a leader that hears no quorum, or a follower that hears no leader.
     pub(crate) fn is_leaderless(&self, view: &CoreView) -> bool {
-        let silence = SILENCE_MIN.max(self.shared.lease() * 2);
-        if self.began.elapsed() < silence {
+        let limit = SILENCE_MIN.max(self.shared.lease() * 2);
+        if self.began.elapsed() < limit {
             return false;
         }
         if view.leads {
             return !has_one_voter(view)
-                && self.shared.core.quorum_age(view.term).is_none_or(|age| age > silence);
+                && self.shared.core.quorum_age(view.term).is_none_or(|age| age > limit);
         }
         let heard = *self.heard.lock();
-        heard.is_none_or(|(_, at)| at.elapsed() > silence)
+        heard.is_none_or(|(_, at)| at.elapsed() > limit)
     }
 
     fn why(&self, view: &CoreView) -> String {

@@ -16,7 +16,7 @@ const BEHIND_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 struct CopyAge {
     /// A log index that is committed but not applied here yet, and the time when this node first
-    /// noted that index.
+    /// saw that index.
     awaited: Option<(u64, Instant)>,
     /// Everything that was known to be committed at this time is applied on this node. The age of
     /// the copy counts from this time.
@@ -25,8 +25,8 @@ struct CopyAge {
 }
 
 impl CopyAge {
-    /// Notes the current applied and committed log indices. Returns true if the copy is older than
-    /// [`BEHIND_MAX`], or has never caught up.
+    /// Records the current applied and committed log indices. Returns true if the copy is older
+    /// than [`BEHIND_MAX`], or has never caught up.
     fn is_too_old(&mut self, applied: u64, committed: u64, now: Instant) -> bool {
         if applied >= committed {
             self.awaited = None;

@@ -13,15 +13,16 @@ use quire_base::address;
 use quire_base::quorum::Reachability;
 
 pub(crate) struct Outage {
-    /// The address of each voter or founder, with the result of its last ping.
+    /// The address of each voter, or of each founder of a new cluster, with the result of its last
+    /// ping.
     pub voices: Vec<(String, Reachability)>,
     /// So many of them must run.
     pub needed: usize,
 }
 
 impl Outage {
-    /// A new cluster needs all its founders. But one that fails in another way than by a refusal may
-    /// belong to a running cluster, which this empty node has not found.
+    /// A new cluster needs all its founders. But one that fails in another way than by a refusal
+    /// may belong to a running cluster, which this empty node has not found.
     pub(super) fn of_founders(voices: Vec<(String, Reachability)>) -> Outage {
         let known = [Reachability::Answers, Outage::refusal()];
         let is_new = voices.iter().all(|(_, voice)| known.contains(voice));
@@ -38,8 +39,8 @@ impl Outage {
         self.voices.len() - down < self.needed
     }
 
-    /// Returns the end of the probe's answer, if the silent members are pods. Kubernetes replaces no
-    /// pod while an updated one is not ready.
+    /// Returns the end of the probe's answer, if the unreachable members are pods. Kubernetes
+    /// replaces no pod while an updated one is not ready.
     pub(crate) fn advice_for_kubernetes(&self) -> Option<String> {
         let silent = self.voices.iter().filter(|(_, voice)| *voice != Reachability::Answers);
         let mut pods = String::new();
@@ -97,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_advice_names_the_silent_pods() {
+    fn the_advice_names_the_unreachable_pods() {
         let advice = outage("nna", 2).advice_for_kubernetes().unwrap();
         assert!(advice.ends_with("`kubectl delete pod --namespace shop db-0 db-1`"), "{advice}");
         let servers =

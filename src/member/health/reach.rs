@@ -31,7 +31,7 @@ const PATIENCE_MIN: Duration = Duration::from_secs(3);
 const PATIENCE_LEASES: u32 = 6;
 const DIAL_PAUSE: Duration = Duration::from_millis(250);
 
-/// A leader does not wait for the answer of a member that has been silent for this long.
+/// A leader does not wait for the answer of a member that has been unresponsive for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// What a member has said about its attempt to dial another.
@@ -124,7 +124,7 @@ impl Reach {
         self.shared.core.view().leader.is_some_and(|(leader, _)| leader == id)
     }
 
-    /// A follower that hears its leader has the proof that it can be dialed.
+    /// False for a follower that hears its leader, because that proves that it can be dialed.
     fn has_doubt(&self) -> bool {
         self.shared.core.leads_in().is_some() || self.shared.core.is_cut_off()
     }
@@ -133,7 +133,8 @@ impl Reach {
         PATIENCE_MIN.max(self.shared.core.lease() * PATIENCE_LEASES)
     }
 
-    /// Opens a new connection, because an old one may outlive the address or a rule of the firewall.
+    /// Opens a new connection, because an old one may outlive the address or a rule of the
+    /// firewall.
     async fn dial(&self, MemberInfo { id, address, .. }: &MemberInfo) -> Result<(), String> {
         let network = &self.shared.network;
         network.identity().wait_for_name(address).await;

@@ -235,8 +235,8 @@ impl RepairTask {
         }
     }
 
-    /// Checks each copy for which the fence has refused a delta. Such a copy may differ from the
-    /// leader's copy, so the two are compared.
+    /// Checks each copy for which the fence has refused a delta. Such a copy may have diverged from
+    /// the leader's copy, so the two are compared.
     async fn compare_suspects(&mut self, repair: &Repair) {
         if repair.shared.now() < self.compare_after {
             return;

@@ -1,8 +1,9 @@
 //! What a member does about stalled disks. While its own is stalled, it keeps telling the others,
-//! and asks about theirs. It is *dispensable* if the other voters with working disks are a majority.
+//! and asks about theirs. It is *dispensable* if the other voters with working disks are a
+//! majority.
 //!
-//! *Invariant*: a stall makes only a dispensable member hand over or leave service. A stalled member
-//! cannot store a vote, so without that majority nobody could be elected.
+//! *Invariant*: a stall makes only a dispensable member hand over or leave service. A stalled
+//! member cannot store a vote, so without that majority nobody could be elected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -112,7 +113,8 @@ impl Stalls {
 
             self.is_dispensable.store(false, Ordering::Relaxed);
             tracing::info!(node, "this node's disk works again");
-            // The question withdraws the report.
+            // Each question also tells the state of this disk, so this withdraws the report of the
+            // stall.
             self.find_working_majority().await;
         }
     }
@@ -135,7 +137,7 @@ impl Stalls {
             let stalls: Vec<String> = self.reports.lock().keys().map(describe).collect();
             let warning = (!stalls.is_empty()).then(|| stalls.join(", "));
 
-            // The stalled member's own log may be on its disk.
+            // The stalled member may be unable to log this itself, if its log file is on that disk.
             if let Some(text) = &warning
                 && warning != self.shared.concerns.text(Concern::MemberDisks)
             {

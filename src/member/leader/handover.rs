@@ -15,7 +15,8 @@ use crate::member::disk_inquiry::DiskState;
 use crate::raft::ChangeFailure;
 use quire_base::NodeId;
 
-/// Time limit of each step of a handover: to find a successor, to bring it level, and to step down.
+/// Time limit of each step of a handover: to find the next leader (the *successor*), to let it
+/// catch up, and to step down.
 pub(crate) const TRANSFER_MAX: Duration = Duration::from_secs(3);
 
 /// After a handover: longest wait until this node knows the new leader, and the new leader accepts
@@ -53,7 +54,7 @@ impl Leader {
         } else if self.lease.check().is_err() {
             Some("this node restarted a moment ago")
         } else if !self.shared.network.promises().trust().is_sure() {
-            Some("this node is not sure of its data directory")
+            Some("this node has started from a copy that is not verified yet")
         } else {
             None
         }
@@ -224,8 +225,8 @@ impl Leader {
         }
     }
 
-    /// Lets a handover wait, at most for [`DELAY_MAX`], until the result is dropped. This is for two
-    /// commits that belong together.
+    /// Makes a handover wait, at most for [`DELAY_MAX`], until the result is dropped. This is for
+    /// two commits that belong together.
     pub(crate) async fn delay_handover(&self) -> RwLockReadGuard<'_, ()> {
         self.handover.read().await
     }

@@ -56,7 +56,7 @@ pub(crate) struct Leader {
     /// Locked until a new stamp is in the log, so that no entry relies on it earlier.
     last_stamp: tokio::sync::Mutex<Option<Stamp>>,
     transactions: drain::Transactions,
-    /// A handover takes this lock before it pauses writes. Readers delay it.
+    /// A handover takes this lock for writing before it pauses writes. So a read lock delays it.
     handover: tokio::sync::RwLock<()>,
 }
 

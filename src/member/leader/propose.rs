@@ -72,6 +72,7 @@ impl Proposer {
         self.turn = (self.turn + 1) % stores.len();
         stores.rotate_left(self.turn);
         self.leader.proposer_looks.fetch_add(stores.len() as u64, Ordering::Relaxed);
+
         let mut any = false;
         for store in stores {
             // The deltas of an import count as parts, so that imports delay other writes no more
@@ -87,6 +88,7 @@ impl Proposer {
             } else {
                 None
             };
+
             let Some(first) = store.take_outgoing() else {
                 self.discard_abandoned(&store).await;
                 continue;
@@ -104,6 +106,7 @@ impl Proposer {
                     Err(WriteFailure::Unknown)
                 }
             };
+
             if store.has_outgoing() {
                 store.note_outgoing();
             }

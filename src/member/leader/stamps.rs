@@ -1,4 +1,5 @@
-//! Chooses the stamps: the log entries that give an archive the time of the entries after them.
+//! Chooses the timestamps (*stamps*): the log entries that give an archive the time of the entries
+//! after them.
 //!
 //! *Invariant*: no entry is proposed after the time of its stamp. So a restore to a time never
 //! includes a write that began later.

@@ -69,8 +69,8 @@ impl Membership {
         }
     }
 
-    /// A closed leader hands over only to a voter. So a member without a vote asks whether the
-    /// leader takes the clients that its own gate would let in.
+    /// A leader with a closed gate hands over only to a voter. So a member with an open gate but no
+    /// vote checks the leader's gate: if that stays closed, nobody serves the clients.
     pub(super) async fn look_at_leaders_gate(&self) {
         let shared = &self.shared;
         let may_be_alone = shared.config.schema.has_gate()
@@ -89,7 +89,7 @@ impl Membership {
 
     /// Returns why no client is served, although this member's gate is open.
     pub(crate) fn why_open_in_vain(&self) -> Option<String> {
-        // A leader that hands over to an open voter is gone by the second look.
+        // A leader that hands over to an open voter is gone by the second check.
         let is_closed = self.looks_at_closed_leader.load(Ordering::Relaxed) > 1;
         let id = self.shared.id;
         (is_closed && !self.shared.voters().contains(&id)).then(|| {

@@ -61,9 +61,10 @@ impl Membership {
         // as a voter, it has lost entries that it had acknowledged.
         let is_empty = matches!(past, Past::Fresh | Past::Told);
         let known = members.iter().find(|member| member.id == id);
-        // Only a host adds members and gives them addresses.
+        // In libdqlite, only the host program adds members and gives them addresses.
         let is_hosted = self.shared.config.hosted.is_some();
         let address = known.filter(|_| is_hosted).map_or(address, |it| &it.address);
+
         let changed = match known {
             None if matches!(past, Past::Member | Past::Told | Past::Forgot) => {
                 return self.is_certainly_not_member(id).await.then_some(JoinAnswer::Removed);
@@ -100,6 +101,7 @@ impl Membership {
             }
             Some(_) => Ok(()),
         };
+
         match changed {
             // Checks the applied membership, because the newest one may not be committed yet.
             Ok(()) => {
@@ -135,9 +137,9 @@ impl Membership {
         listed.is_ok_and(|run| here.is_ok_and(|other| other != run))
     }
 
-    /// Removes the vote of a member that may have forgotten its promises. A majority of the voters
-    /// must commit the removal without that member's help. After that the member is no longer
-    /// silent, and receives the entries that it lacks.
+    /// Removes the vote of a member that may have forgotten its votes or acknowledgements. A
+    /// majority of the voters must commit the removal without that member's help. After that the
+    /// member is no longer recovering, and receives the entries that it lacks.
     async fn remove_vote(&self, known: &MemberInfo, address: &str) -> Result<(), ChangeFailure> {
         let voters = self.shared.voters().len();
         self.shared.core.take_vote(known.id, address).await?;

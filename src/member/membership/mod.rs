@@ -1,6 +1,7 @@
-//! Members of the cluster and their roles, and this member's standing among them. `changes` and
-//! `join` serve requests. `roles` chooses automatic changes, and `role_manager` makes them.
-//! `promotion` foretells them, and `admission` says if this member accepts clients.
+//! Members of the cluster and their roles, and whether this member still belongs to it. `changes`
+//! and `join` serve requests. `roles` chooses automatic changes, and `role_manager` makes them.
+//! `promotion` tells a member if it is about to get a vote, and `admission` says if this member
+//! accepts clients.
 
 mod admission;
 mod changes;
@@ -32,16 +33,17 @@ pub(crate) struct Membership {
     reads: Arc<Reads>,
     candidates: Candidates,
     admission: RwLock<admission::Admission>,
-    /// How many looks in a row have found the leader's gate closed.
+    /// How many checks in a row have found the leader's schema gate closed.
     looks_at_closed_leader: AtomicU64,
     weight: AtomicU64,
     /// Random number chosen at each start. Tells two processes with the same node id apart.
     run: u64,
     /// Set when the leader says that this node is not a member any more.
     removed: AtomicBool,
-    /// Locked for writing while this leader has its successor remove it or change its role.
+    /// Locked for writing while this leader has the next leader remove it or change its role.
     leaving: tokio::sync::RwLock<()>,
-    /// The members that a client has added here, until they have asked and got their answer.
+    /// The members that a client has added here, until this leader has told them that they are
+    /// members.
     untold: Mutex<BTreeSet<NodeId>>,
     /// The members whose vote this leader has taken, and gives back without the role manager.
     owed_votes: Arc<Mutex<BTreeSet<NodeId>>>,
@@ -69,7 +71,8 @@ impl Membership {
         Description {
             leads: self.leader.leading_term().is_ok(),
             may_lead: self.leader.why_unfit().is_none(),
-            // A successor with a shut gate must not hand leadership back to a leaving member.
+            // A next leader with a closed schema gate must not hand leadership back to a leaving
+            // member.
             lets_in: self.admits_clients() && self.leaving.try_read().is_ok(),
             is_copy: !self.shared.network.promises().trust().is_settled(),
             failure_domain: self.shared.config.member.failure_domain,
@@ -109,8 +112,8 @@ impl Membership {
     }
 
     /// Answers `Question::Describe`. `promises` is the body of the question. The leader's role
-    /// manager sends the voters' promises in it, and this node remembers them. Other callers
-    /// send an empty body.
+    /// manager sends the voters' high-water marks in it, and this node remembers them. Other
+    /// callers send an empty body.
     pub(crate) fn answer_describe(&self, promises: &[u8]) -> Bytes {
         self.shared.network.promises().take_in(self.shared.id, promises);
         self.description().encode()

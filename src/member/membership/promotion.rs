@@ -18,7 +18,8 @@ const PROMOTION_MAX: Duration = Duration::from_secs(4);
 const NONE_DUE: [u8; 1] = [0];
 
 impl Membership {
-    /// True while this member may be becoming a voter. It has first caught up `level_for` ago.
+    /// True while this member may be becoming a voter. `level_for` is the time since it first
+    /// caught up.
     pub(crate) async fn waits_for_promotion(&self, level_for: Duration) -> bool {
         let shared = &self.shared;
         if shared.voters().contains(&shared.id) {

@@ -48,7 +48,7 @@ const AWAY_AFTER: Duration = Duration::from_secs(5);
 /// promote that member for this long.
 const STALLED_FOR: Duration = Duration::from_secs(60);
 
-/// Facts about the members that the role manager shares with requests.
+/// What the role manager and the handlers of requests both know about the members.
 #[derive(Default)]
 pub(super) struct Candidates {
     /// Members that have just joined, and may still need a promotion.
@@ -94,12 +94,15 @@ impl RoleManager {
             candidates.joined.lock().clear();
             return membership.look_at_leaders_gate().await;
         };
+
         let now = shared.now();
         if self.leads.is_none_or(|(of, _)| of != term) {
             *self = RoleManager { leads: Some((term, now)), ..RoleManager::default() };
         }
         let concern = self.note_away(&shared.core.view().members, &shared.core.silences(), now);
         shared.concerns.report(Concern::Members, concern);
+
+        // A previous leader may have left a change half done.
         if let Err(failure) = shared.core.finish_change().await {
             return self.log_failure(&failure);
         }
@@ -114,9 +117,10 @@ impl RoleManager {
         if membership.hand_over_to_serving_voter().await {
             return;
         }
+
         // `survey` asks the members for their descriptions. Its question also tells them each
-        // voter's promise, which they must remember. So `survey` must run even if `roles.automatic`
-        // is off.
+        // voter's high-water mark (the term and log length that it has acknowledged), which they
+        // must remember. So `survey` must run even if `roles.automatic` is off.
         let mut known = membership.survey(self.led_for(now)).await;
         if !shared.config.roles.automatic {
             return candidates.joined.lock().clear();
@@ -127,6 +131,7 @@ impl RoleManager {
         if !roles.eq(known.iter().map(|of| (of.id, of.role))) {
             return;
         }
+
         let members = leader.leadership().members;
         if self.members.0 != members {
             self.members = (members, now);
@@ -136,6 +141,7 @@ impl RoleManager {
         let wanted = next_change(shared.id, &known, &shared.config.roles);
         self.note(wanted, now);
         let Some(next) = wanted else { return candidates.forget(&known) };
+
         let promotes = !matches!(next, Next::Assign(_, Role::Spare));
         let prompt = promotes && !candidates.joined.lock().is_empty();
         if prompt || self.is_stable(now, &shared.config.roles) {
@@ -282,7 +288,7 @@ impl Membership {
         }
     }
 
-    /// Notes a new member. If the cluster needs another voter or stand-by, the member is promoted
+    /// Records a new member. If the cluster needs another voter or stand-by, the member is promoted
     /// as soon as it has caught up.
     pub(crate) fn note_joined(&self, id: NodeId) {
         self.candidates.joined.lock().insert(id);

@@ -165,8 +165,8 @@ impl Reads {
         confirmed.unwrap_or(Err(Failure::NotLeader))
     }
 
-    /// Waits for the end of a quick election, if one runs. A client that is told of no leader, or of
-    /// the dead one, would sleep much longer before it asks again.
+    /// Waits for the end of a quick election, if one runs. A client that is told of no leader, or
+    /// of the dead one, would sleep much longer before it asks again.
     pub(crate) async fn outwait_election(&self) {
         let mut suspect = self.waivers.suspect.subscribe();
         let Some(old) = *suspect.borrow() else { return };

@@ -1,13 +1,13 @@
 //! Fast failover. When the leader's process dies, its port refuses connections at once. That is no
 //! proof, so a follower must still wait out the lease, on which the leader's lease reads rely.
 //!
-//! While no client asks for such reads, the leader *waives* the lease. A follower with a waiver
-//! ends its lease when the leader refuses a connection, and campaigns. The pre-vote succeeds only
-//! if a quorum has done the same.
+//! While no client asks for such reads, the leader *waives* the lease: it tells the followers that
+//! it does not rely on it. A follower with such a *waiver* ends its lease when the leader refuses a
+//! connection, and campaigns. The pre-vote succeeds only if a quorum has done the same.
 //!
 //! Before its next lease read, the leader takes the waivers back. It does so only for a short time,
-//! the *short lease*, and renews that while clients read. If the leader dies, its followers wait out
-//! the short lease, and then have their waivers again.
+//! the *short lease*, and renews that while clients read. If the leader dies, its followers wait
+//! out the short lease, and then have their waivers again.
 //!
 //! *Invariant*: a lease read relies on no answer of a member that may have had a waiver at any time
 //! since it answered.
@@ -152,7 +152,7 @@ impl Waivers {
     }
 
     /// Returns true if a lease read in `term` may rely on a quorum that has answered a request of
-    /// `age` ago. That is so if no member of the quorum can end its lease early. Also notes that
+    /// `age` ago. That is so if no member of the quorum can end its lease early. Also records that
     /// lease reads are wanted.
     pub(super) fn allow_lease(&self, term: u64, age: Duration, now: Duration) -> bool {
         let mut given = self.given.lock();
@@ -177,7 +177,7 @@ impl Waivers {
             return true;
         }
 
-        // A holder does no harm if it has been silent for so long that it is not in the quorum.
+        // A holder does no harm if it has not answered for so long that it is not in the quorum.
         let may_be_in_quorum = |(id, silence): (NodeId, Option<Duration>)| {
             given.holders.get(&id).is_some_and(has_waiver)
                 && silence.is_some_and(|silence| silence <= age + self.shared.lease())
@@ -240,7 +240,7 @@ impl Waivers {
         sent_at + without_drift(self.short_lease())
     }
 
-    /// Sends `notice` to `member`, and notes if the member has returned its waiver.
+    /// Sends `notice` to `member`, and records if the member has returned its waiver.
     async fn send(&self, member: &MemberInfo, notice: WaiverNotice) {
         let network = &self.shared.network;
         let body = notice.encode();
@@ -281,7 +281,7 @@ impl Waivers {
         Ok(vec![u8::from(has_waiver)].into())
     }
 
-    /// Notes that a leader's connection to this member has ended.
+    /// Wakes the probe of the leader, because a leader's connection to this member has ended.
     pub(crate) fn note_disconnected(&self) {
         self.disconnected.notify_one();
     }

@@ -1,8 +1,8 @@
 //! What the node's own database stores about continuous archives and encryption.
 //!
 //! *Invariant*: the row of a dropped or replaced database stays until its archive has expired. The
-//! next database with its name inherits the setting, and so does one after a rename. Each database that a rule covers gets a row of
-//! its own, which is all that a leader of 0.15 knows.
+//! next database with its name inherits the setting, also if the name was freed by a rename. Each
+//! database that a rule covers gets a row of its own, which is all that a leader of 0.15 knows.
 
 mod intervals;
 mod rules;
@@ -24,7 +24,7 @@ use super::tables::{
 pub(crate) use intervals::{EVERY_MIN, Intervals};
 pub(crate) use rules::{Rules, Target};
 
-/// The node's own database is archived to each destination, for the longest time that is kept there.
+/// The node's own database is archived to each destination, with the longest retention there.
 const PUT: &str = "INSERT INTO archives VALUES(?1, ?2, ?3, ?4, ?5), (?6, ?2, '_quire', ?4, ?5) \
     ON CONFLICT DO UPDATE SET keep_ms = iif(id = ?6, max(keep_ms, ?4), ?4)";
 const SHORTEN_SYSTEM: &str = "UPDATE archives SET keep_ms = (SELECT max(keep_ms) FROM ( \
@@ -73,7 +73,7 @@ impl Archive {
 }
 
 pub(crate) enum Edit {
-    /// Adds an archive, or changes the time that it keeps.
+    /// Adds an archive, or changes its retention.
     Put {
         id: DatabaseId,
         database: String,
@@ -83,7 +83,7 @@ pub(crate) enum Edit {
         id: DatabaseId,
         destination: String,
     },
-    /// Removes an archive whose files stay, and remembers the time that it has kept.
+    /// Removes an archive whose files stay, and remembers its retention.
     TurnOff {
         id: DatabaseId,
         destination: String,
@@ -113,8 +113,8 @@ pub(crate) enum Edit {
     BeginAgain {
         destination: String,
     },
-    /// The node's own database is kept no longer than the others at the destination. A rule of the
-    /// bucket that suits those would else remove its files.
+    /// The node's own database is kept no longer than the others at the destination. Otherwise a
+    /// lifecycle rule of the bucket that suits those would remove files that it still needs.
     ShortenSystem {
         destination: String,
     },
@@ -221,7 +221,8 @@ pub(crate) struct Settings<'a> {
 }
 
 impl<'a> Settings<'a> {
-    /// Waits for other changes, and makes the rows follow the catalog.
+    /// Waits for other changes, and adapts the rows to the databases that were created, renamed or
+    /// replaced.
     pub(crate) async fn lock(member: &'a Arc<Member>) -> Result<Settings<'a>, Failure> {
         let _lock = member.archiving().settings.lock().await;
         let mut settings = Settings { member, archives: vec![], rules: Rules::default(), _lock };
@@ -308,8 +309,8 @@ impl<'a> Settings<'a> {
         edits
     }
 
-    /// The database takes its archive along. Its old name keeps the setting for the next database,
-    /// and its new name may have been kept for longer.
+    /// A renamed database takes its archive along. Its old name keeps the setting for the next
+    /// database, and if its new name had a longer retention at this destination, that one counts.
     fn follow_rename(&self, archive: &Archive, name: &str) -> Vec<Edit> {
         let Archive { id, destination, database: old, keep_ms, .. } = archive;
         let mut edits = Vec::new();
@@ -329,7 +330,7 @@ impl<'a> Settings<'a> {
     }
 
     /// A rename can turn one of the archives in `off` on again, by one of the `edits`. Nobody has
-    /// asked to shorten its history, so it gets at least its earlier time.
+    /// asked to shorten its history, so it gets at least its earlier retention.
     fn follow_ended(&self, off: &[Archive], edits: &mut Vec<Edit>) {
         let kept: BTreeMap<_, _> =
             off.iter().map(|it| ((it.id, it.destination.clone()), it.keep_ms)).collect();
@@ -380,8 +381,8 @@ pub(crate) async fn follow_catalog(member: &Arc<Member>) -> Result<Vec<Archive>,
     Ok(Settings::lock(member).await?.archives)
 }
 
-/// True once `cluster` has made the first backup of this archive, or has failed to. If a leader then
-/// finds no files, the archive has a gap.
+/// True once `cluster` has made the first backup of this archive, or has failed to. If a leader
+/// then finds no files, the archive has a gap.
 pub(crate) async fn has_started(
     member: &Member,
     archive: &Archive,

@@ -18,7 +18,8 @@ pub(crate) async fn keep(member: Arc<Member>) {
     }
 }
 
-/// Returns a database that records its changes. `plain` has the versions that are known not to.
+/// Returns a database that records its changes. `plain` has the version at which each other
+/// database was found not to, so that it is read again only after a change.
 async fn find_recorded(
     member: &Arc<Member>,
     plain: &mut BTreeMap<DatabaseId, u64>,

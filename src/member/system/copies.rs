@@ -45,10 +45,11 @@ pub(crate) async fn confirm(member: &Arc<Member>) -> Result<bool, Failure> {
     Ok(was_recorded)
 }
 
-/// True if this member may delete files at a destination. In doubt it may not, and a later round
-/// deletes them.
+/// True if this member may delete files at a destination. If that cannot be checked, it may not,
+/// and a later round deletes them.
 pub(crate) async fn may_delete(member: &Member) -> bool {
-    // A copy is settled only after the record is committed, so the order of these checks matters.
+    // If all voters are copies, they count as settled only after the record is committed. So that
+    // is checked first: the read below then cannot miss the record.
     member.network().promises().trust().is_settled()
         && member.check_level(ReadLevel::Linearizable.into()).await.is_ok()
         && matches!(is_recorded(member).await, Ok(false))

@@ -1,5 +1,6 @@
-//! What the node itself reads of its clients' event logs: `lags` for the metrics, and `restores` for
-//! the position at which a reader continues. This file lets `quire-events` read this member's copy.
+//! What the node itself reads of its clients' event logs: `lags` for the metrics, and `restores`
+//! for the position at which a reader continues. This file lets `quire-events` read this member's
+//! copy.
 //!
 //! *Invariant*: a client chooses what the tables hold, so each result has a size limit, and a query
 //! ends when its caller gives up.

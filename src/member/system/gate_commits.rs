@@ -1,11 +1,12 @@
-//! Proves that no client has written to a database, so that a restore may take its place. A schema
-//! gate writes from the first start of a cluster on, so the version alone does not show that.
+//! Proves that no client has written to a database, so that a restore may replace it. A schema gate
+//! writes from the first start of a cluster on, so the version alone does not show that.
 //!
-//! The leader notes the version up to which all commits are the gate's. The first commit of a client
-//! leaves that note behind for good. A handover of leadership waits for the note.
+//! The leader records the version up to which all commits are the gate's. The first commit of a
+//! client keeps that record from ever advancing again. A handover of leadership waits for the
+//! record.
 //!
-//! *Invariant*: a version is noted only after it is applied. A commit that no leader has noted, as
-//! after a crash or under a leader of 0.17, counts as a client's.
+//! *Invariant*: a version is recorded only after it is applied. A commit that no leader has
+//! recorded, as after a crash or under a leader of 0.17, counts as a client's.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub(crate) const TOKEN: &str = "schema-gate";
 
 const READ: &str = "SELECT * FROM gate_commits";
 
-/// Commits that wait for their note. Those after a client's commit wait for ever.
+/// Most commits that wait to be recorded. Those after a client's commit wait for ever.
 const UNNOTED_MAX: usize = 64;
 
 #[derive(Default)]
@@ -56,14 +57,15 @@ impl GateCommits {
     }
 }
 
-/// Runs a request of a gate, and notes what it has committed, so that the next leader knows it too.
+/// Runs a request of a gate, and records what it has committed, so that the next leader knows it
+/// too.
 pub(crate) async fn run_and_note<T>(member: &Arc<Member>, request: impl Future<Output = T>) -> T {
     let _no_handover = member.leader.delay_handover().await;
     let outcome = request.await;
     if member.gate_commits.has_news.swap(false, Ordering::Acquire)
         && let Err(error) = note_commits(member).await
     {
-        tracing::debug!(%error, "the commits of the schema gate were not noted");
+        tracing::debug!(%error, "the commits of the schema gate were not recorded");
     }
     outcome
 }
@@ -94,8 +96,9 @@ async fn note_commits(member: &Arc<Member>) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Notes that the commits of `import`, which is about to get the gate, are no client's either.
+/// Records that the commits of `import`, which is about to get the gate, are no client's either.
 pub(super) async fn note_import(member: &Arc<Member>, import: &Store) -> Result<(), Failure> {
+    // The rows of dropped databases prove nothing any more.
     let mut gone = Vec::from_iter(read(member).await?.into_keys());
     gone.retain(|id| member.catalog().by_id(*id).is_none());
     if !gone.is_empty() {

@@ -1,5 +1,10 @@
 //! Each `PRAGMA foreign_keys = OFF` on which a client over HTTP may still rely, although its next
-//! statement gets another session. The rows are in the node's own database, so each leader has them.
+//! statement gets another session. The rows are in the node's own database, so each leader has
+//! them.
+//!
+//! An OFF or ON is *unused* if no write has followed it in its session, as when it is a request of
+//! its own. A *rebuild* changes a table in SQLite's way: OFF, create a copy, fill it, drop the
+//! table, rename the copy, ON.
 //!
 //! *Invariant*: a row counts for at most [`DOUBT_MAX`]. Beyond [`OWN_ROWS_MAX`] rows, a user has at
 //! most three more for each database.
@@ -27,7 +32,7 @@ const DOUBT_MAX: Duration = Duration::from_secs(600);
 const RENEW_AFTER: Duration = Duration::from_secs(60);
 
 /// Limit of the rows that belong to one session each. Later sessions share a row, which only its
-/// time or a lone ON removes.
+/// expiry or an unused ON removes.
 const OWN_ROWS_MAX: i64 = 1024;
 
 const READ: &str = "SELECT database, user, only_drops, expires FROM foreign_keys_off";
@@ -44,14 +49,16 @@ const REMOVE_ALL: &str =
 const KEEP_FOR_REBUILD: &str = "UPDATE OR REPLACE foreign_keys_off SET only_drops = 2 \
     WHERE database = ?1 AND user = ?2 AND only_drops = 0";
 
-/// The statements for which a client may believe that foreign keys are off.
+/// The statements for which a client may believe that foreign keys are off. A later variant has a
+/// wider scope, which includes the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Doubt {
-    /// The OFF has had its effect on a write. Only the rest of a table's rebuild may be missing.
+    /// A write has used the OFF. So it can still be meant only for the DROP TABLE of a rebuild.
     Drops,
-    /// A lone ON has followed a lone OFF in the middle of a rebuild, so it may be another program's.
+    /// An unused ON has followed an unused OFF in the middle of a rebuild. The ON may be that of
+    /// another program with the same user, so the OFF still holds for DROP TABLE.
     Rebuild,
-    /// No write has used the OFF, so it was meant for later ones.
+    /// No write has used the OFF, so it was meant for all later writes.
     Writes,
 }
 
@@ -95,7 +102,9 @@ async fn rows(member: &Member) -> Result<Option<Arc<[ForeignKeysRow]>>, Failure>
 }
 
 impl KeysOff<'_> {
-    /// Returns the widest doubt that the user's rows cause.
+    /// Returns the statements for which this user may believe that foreign keys are off, or `None`
+    /// if no OFF is stored. If the user has several rows, the widest scope counts. For example,
+    /// with a used and an unused OFF it is all writes.
     pub(crate) async fn doubt(&self) -> Result<Option<Doubt>, Failure> {
         let Some(rows) = rows(self.member).await? else { return Ok(None) };
         Ok(Doubt::WIDEST_FIRST.into_iter().find(|doubt| self.lasts(&rows, *doubt, Duration::ZERO)))
@@ -139,7 +148,7 @@ impl KeysOff<'_> {
         self.write(statements).await
     }
 
-    /// Removes the row of `session`, and ends each lone OFF. During a rebuild, such an OFF still
+    /// Removes the row of `session`, and ends each unused OFF. During a rebuild, such an OFF still
     /// holds for DROP TABLE.
     pub(crate) async fn end_unused(&self, session: Option<i64>) -> Result<(), Failure> {
         let mut statements = self.removal_of(session);
@@ -167,7 +176,7 @@ impl KeysOff<'_> {
         Ok(rows(self.member).await?.is_some_and(|rows| self.lasts(&rows, doubt, longer_than)))
     }
 
-    /// True if one of the user's rows causes `doubt` for longer than this time.
+    /// True if one of the user's rows has this scope, and lasts longer than this time.
     fn lasts(&self, rows: &[ForeignKeysRow], doubt: Doubt, longer_than: Duration) -> bool {
         let time = self.time_in(longer_than);
         rows.iter().any(|row| doubt_of(row, self.database_id(), self.user, time) == Some(doubt))
@@ -197,7 +206,8 @@ impl KeysOff<'_> {
     }
 }
 
-/// Returns the doubt that a row of [`READ`] causes for this user at `time`, in seconds since 1970.
+/// Returns the scope of a row of [`READ`], if it is this user's and has not expired at `time`, in
+/// seconds since 1970.
 fn doubt_of(row: &ForeignKeysRow, database: DatabaseId, user: &str, time: i64) -> Option<Doubt> {
     let (its_database, its_user, only_drops, expires) = row;
     let is_own = *its_database == database && its_user.as_str() == Some(user);

@@ -1,7 +1,7 @@
-//! The databases whose clients read by lease, unless they name another level.
+//! The databases whose clients read by lease, unless they name another read level.
 //!
 //! *Invariant*: the setting belongs to a database's id. So it follows a rename, and no other
-//! database inherits it with the name. In doubt, a read is linearizable.
+//! database inherits it with the name. While the setting is unknown, a read is linearizable.
 
 use std::sync::{Arc, LazyLock};
 

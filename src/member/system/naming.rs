@@ -1,8 +1,8 @@
 //! What the node's own database stores about the cluster itself: its name, its leaders, the
-//! clusters that it was restored from, and those that have had this database. A recovery keeps the
-//! database, and gives the cluster a new id.
+//! clusters that it was restored from (its *predecessors*), and those that it was recovered from. A
+//! recovery keeps the node's own database, and gives the cluster a new id.
 //!
-//! *Invariant*: a cluster is noted once, after all that it was recovered from.
+//! *Invariant*: a cluster is recorded once, after all that it was recovered from.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
     CLUSTER_NAME.write(member, replace, params![name]).await
 }
 
-/// Returns each cluster with the time at which it was noted, the oldest first.
+/// Returns each cluster with the time at which it was recorded, the oldest first.
 pub(crate) async fn clusters(member: &Member) -> Result<Vec<(String, u64)>, Failure> {
     tables::read(member, "SELECT cluster, since_ms FROM clusters ORDER BY rowid", Vec::new()).await
 }
@@ -65,7 +65,7 @@ pub(crate) async fn note_cluster(
     CLUSTERS.write(member, add, params![cluster, now_ms]).await
 }
 
-/// On the leader: notes that this cluster was recovered from `cluster`.
+/// On the leader: records that this cluster was recovered from `cluster`.
 pub(crate) async fn note_replaced(member: &Arc<Member>, cluster: u64) -> Result<(), Failure> {
     if ancestors(member).await?.contains(&Fingerprint::of(cluster)) {
         return Ok(());
@@ -74,7 +74,8 @@ pub(crate) async fn note_replaced(member: &Arc<Member>, cluster: u64) -> Result<
     REPLACED_CLUSTERS.write(member, "INSERT OR IGNORE INTO replaced_clusters VALUES(?)", row).await
 }
 
-/// Lets this member tell each caller from an ancestor that this cluster comes from the caller's.
+/// Gives the network the clusters that this one comes from. If a member of such a cluster connects,
+/// it is told that this cluster comes from its own.
 pub(crate) async fn learn_ancestors(member: &Member) -> Result<(), Failure> {
     let ancestors = ancestors(member).await?;
     member.network().identity().other_clusters().set_ancestors(ancestors);
@@ -107,7 +108,7 @@ impl FromRow for Predecessor {
 }
 
 /// On the leader. A repeated restore keeps the time of the first, since which this cluster has
-/// stood in that place.
+/// replaced that one.
 pub(crate) async fn note_predecessor(
     member: &Arc<Member>,
     Predecessor { cluster, commits, latest_ms, is_partial, .. }: &Predecessor,

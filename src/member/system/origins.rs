@@ -1,7 +1,9 @@
-//! What has made each database that began as an import: a file, a copy or a restore. The log forgets
-//! that, and a restore must still tell such a database from one that a stray client has created.
+//! What has made each database that began as an import: a file, a copy or a restore. The log
+//! forgets that, and a restore must still tell such a database from one that a stray client has
+//! created.
 //!
-//! *Invariant*: an import is noted before it gets its name. In doubt, a database's origin is unknown.
+//! *Invariant*: an import is recorded before it gets its name. If a record may have been lost, the
+//! database's origin is unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,7 +50,7 @@ pub(crate) fn split_name(text: &str) -> (&str, Import) {
     (text, Import::default())
 }
 
-/// On the leader: notes what the import `id` is.
+/// On the leader: records what the import `id` is.
 pub(crate) async fn note(
     member: &Arc<Member>,
     id: DatabaseId,
@@ -97,7 +99,8 @@ fn imports_in(rows: Vec<Row>) -> BTreeMap<DatabaseId, Import> {
     rows.into_iter().map(import).collect()
 }
 
-/// Returns the first database that the database `id` continues, which may be itself.
+/// Returns the *lineage* of the database `id`: the cluster and id of the first database that it
+/// continues through restores. That may be itself.
 pub(crate) async fn lineage(member: &Member, id: DatabaseId) -> Result<String, Failure> {
     let restored = of_ids(member, &[id]).await?.remove(&id).and_then(|it| it.lineage);
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
@@ -131,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_plain_mark_is_taken_from_a_name() {
+    fn only_a_plain_suffix_is_taken_from_a_name() {
         assert_eq!(split_name("a?restore=0f,").1.lineage, None);
         let long = format!("a?restore={},", "0".repeat(MARK_BYTES_MAX));
         for text in ["a", "a?restore=0f", "a?restore=0f,'", "a?other", &long] {
@@ -140,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_stored_copies_are_read_and_old_ones_are_in_doubt() {
+    fn the_stored_copies_are_read_and_old_ones_are_unknown() {
         let connection = open_sample("copies-1.sql", &[]);
         let ask = |id: i64| {
             connection.query_row(FIND_COPY, [id, COPIES_MAX], |it| Ok((it.get(0)?, it.get(1)?)))

@@ -17,7 +17,7 @@ impl Member {
     /// Checks a complete import and gives it its name. `digest` is the digest that the client
     /// expects, if it knows one. The client may repeat the call.
     ///
-    /// If the replaced database records its changes, so does the new one. Also notes where the
+    /// If the replaced database records its changes, so does the new one. Also records where the
     /// readers of its event logs continue.
     pub(crate) async fn finish_import(
         self: &Arc<Member>,

@@ -15,7 +15,7 @@ use super::tables::{self, REPLICA_GENERATIONS, REPLICA_READERS};
 pub(crate) struct Issued {
     pub first: u32,
     pub current: u32,
-    /// Revision at which the current generation began.
+    /// Revision (a version with its digest and history) at which the current generation began.
     pub start: String,
 }
 

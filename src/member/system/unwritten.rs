@@ -1,5 +1,5 @@
-//! Lets a restore take the place of a database that no client has written. Any client creates such
-//! a database by opening its name, and so does a schema gate.
+//! Lets a restore replace a database that no client has written. Any client creates such a database
+//! by opening its name, and so does a schema gate.
 //!
 //! *Invariant*: the leader holds that database's write slot from the proof until the replacement,
 //! within one term. So no commit comes between them.

@@ -16,7 +16,7 @@ pub(crate) const EVERY_MIN: Duration = Duration::from_secs(1);
 
 const READ: &str = "SELECT * FROM archive_intervals";
 
-/// Milliseconds by pattern, which is a name or a set.
+/// Milliseconds by pattern, which is a name or a database set, such as `t_*`.
 #[derive(Default)]
 pub(crate) struct Intervals(BTreeMap<String, u64>);
 
@@ -27,7 +27,8 @@ impl Intervals {
         Ok(Intervals(rows.into_iter().collect()))
     }
 
-    /// The most exact pattern decides. `name` may also be a set. The users and settings never wait.
+    /// The most exact pattern decides. `name` may also be a set. The node's own database, with the
+    /// users and settings, always has the shortest interval.
     pub(crate) fn of(&self, name: &str) -> Duration {
         let chosen = DatabaseSet::patterns_of(name).find_map(|pattern| self.0.get(&pattern));
         chosen.copied().filter(|_| !name.starts_with('_')).map_or(EVERY_MIN, Duration::from_millis)

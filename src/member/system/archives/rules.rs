@@ -1,7 +1,7 @@
 //! Rules give an archive to each database with a fitting name, also to later ones.
 //!
-//! A rule for a single name *waits*: a renamed database has left it behind, and it ends when another
-//! database takes the name.
+//! A rule for a single name *waits*: a renamed database has left it behind, and it ends when
+//! another database takes the name.
 //!
 //! *Invariant*: a rule decides only for a database that has no archive yet.
 
@@ -17,8 +17,8 @@ pub(crate) struct Target {
     pub keep_ms: u64,
 }
 
-/// The target of each pattern. A pattern is a name or a set. One without a target is
-/// an exception: its databases get no archive.
+/// The target of each pattern. A pattern is a name, or a database set such as `t_*`. One without a
+/// target is an exception: its databases get no archive.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rules(pub BTreeMap<String, Option<Target>>);
 
@@ -59,7 +59,7 @@ mod tests {
 
     #[test]
     fn the_most_exact_pattern_decides() {
-        let to = |place: &str| Some(Target { destination: place.to_owned(), keep_ms: 1 });
+        let to = |path: &str| Some(Target { destination: path.to_owned(), keep_ms: 1 });
         let rules = [("*", to("/all")), ("t_*", to("/tenants")), ("t_test", None), ("tmp-*", None)];
         let rules = Rules(rules.map(|(pattern, target)| (pattern.to_owned(), target)).into());
         for (name, expected) in [

@@ -1,10 +1,10 @@
-//! Remembers what the readers of event logs need after a restore: the [`Trail`] of each log of a
-//! database that loses its name, and the head of each log of an import.
+//! Remembers what the readers of event logs need after a restore: the [`Trail`] (the last
+//! positions) of each log of a database that loses its name, and the head of each log of an import.
 //!
 //! Both are in the node's own database, so a restored database stays exactly as its backup was.
 //!
-//! *Invariant*: a missing note costs a reader of whole positions only its advice. So no failure
-//! here stops a restore.
+//! *Invariant*: without a record, a reader that has stored its whole position still notices the
+//! restore, and only lacks the advice where to resume. So no failure here stops a restore.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,14 +24,14 @@ use crate::member::tables::{self, EVENT_POSITIONS, statement};
 use crate::sqlite::{BatchStatement, Cancel};
 use quire_base::{DatabaseName, ReadLevel};
 
-/// Logs of one database that get a note.
+/// Logs of one database that get a record.
 const LOGS_MAX: usize = 100;
 
 /// Positions in the trail of one log, and in all trails of one database.
 const TRAIL_EVENTS_MAX: usize = 10_000;
 const DATABASE_EVENTS_MAX: usize = 50_000;
 
-/// Size of all notes. The oldest make room.
+/// Size of all records. The oldest make room.
 const NOTES_BYTES_MAX: i64 = 16 << 20;
 
 /// Time limit for reading the logs of one database, and the part of it for the write slot.
@@ -55,7 +55,8 @@ pub(crate) struct ImportedLog {
     pub head: Position,
 }
 
-/// On the leader: notes the heads of the logs of an import that has no name yet, and returns them.
+/// On the leader: records the heads of the logs of an import that has no name yet, and returns
+/// them.
 pub(crate) async fn note_import(member: &Arc<Member>, import: &Arc<Database>) -> Vec<ImportedLog> {
     let mut logs = Vec::new();
     let read = async {
@@ -72,7 +73,7 @@ pub(crate) async fn note_import(member: &Arc<Member>, import: &Arc<Database>) ->
     logs
 }
 
-/// On the leader: notes the trails of a database that is about to lose its name, perhaps to an
+/// On the leader: records the trails of a database that is about to lose its name, perhaps to an
 /// import with the logs `successors`. Keep the result until then: it stops further appends.
 pub(crate) async fn note_departure(
     member: &Arc<Member>,
@@ -141,7 +142,7 @@ async fn save(member: &Arc<Member>, notes: Vec<BatchStatement>) {
     }
 }
 
-/// The notes about one database, in this member's copy.
+/// The records about one database, in this member's copy.
 pub(crate) struct Notes {
     member: Arc<Member>,
     database: Arc<Database>,
@@ -174,7 +175,8 @@ impl Notes {
             }
         }
 
-        // Without a proof, the head is named only if no earlier log is known to differ there.
+        // No trail proves a shared position. So the head of the import is named only if no earlier
+        // log is known to differ there.
         let imported = self.imported_logs().await?;
         let log = imported.iter().find(|it| it.kind == lost.kind && it.name == lost.log);
         let head = log.map(|log| log.head).filter(is_earlier);
@@ -225,7 +227,8 @@ impl Notes {
         rows.into_iter().map(|mut row| Ok(row.take::<String>(0)?.parse()?)).collect()
     }
 
-    /// Unlike [`tables::read`], this limits the size of the result, and ends when the caller gives up.
+    /// Unlike [`tables::read`], this limits the size of the result, and ends when the caller gives
+    /// up.
     async fn read(&self, query: Statement) -> Result<Vec<db::Row>> {
         let Some(system) = self.member.find_database(&DatabaseName::system()) else {
             return Ok(Vec::new());
@@ -242,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_stored_sample_is_read_and_old_notes_make_room() {
+    fn the_stored_sample_is_read_and_old_records_make_room() {
         let connection = tables::tests::open_sample("event-positions-1.sql", &[EVENT_POSITIONS]);
         connection.execute_batch(CREATE_INDEX).unwrap();
         let head = || connection.query_row(HEADS, [7], |row| row.get::<_, String>(2));

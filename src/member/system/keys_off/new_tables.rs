@@ -1,5 +1,5 @@
-//! The tables that a user has created since a lone OFF. Each may be the copy in a rebuild, for as
-//! long as it has its first name.
+//! The tables that a user has created since an unused `PRAGMA foreign_keys = OFF`. Each may be the
+//! copy in a rebuild, for as long as it has its first name.
 //!
 //! A name is stored before its table is created. Only the database says whether the table exists,
 //! so a failed statement or a rollback needs no care.
@@ -16,7 +16,8 @@ use quire_client::wire::Text;
 /// A rebuild's copy is among the newest tables, so the older ones are forgotten.
 pub(crate) const NEW_TABLES_MAX: usize = 1024;
 
-/// Stands for the session in the rows of an OFF that a write has used. Those of sessions are odd.
+/// The value of the column `session` once a write has used the OFF. The numbers of real sessions
+/// are odd.
 pub(super) const OF_USED_OFF: i64 = 2;
 
 pub(super) const EXPIRE: &str = "DELETE FROM foreign_keys_new_tables WHERE expires <= ?1";
@@ -37,7 +38,7 @@ const TRIM: &str = "DELETE FROM foreign_keys_new_tables WHERE rowid IN (\
     ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
 
 impl KeysOff<'_> {
-    /// True if a table that was created since a lone OFF still has its first name.
+    /// True if a table that was created since an unused OFF still has its first name.
     pub(crate) async fn has_new_table(&self) -> Result<bool, Failure> {
         let names = self.new_names().await?;
         Ok(!names.is_empty() && self.has_any_table(&names).await?)

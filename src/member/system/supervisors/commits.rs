@@ -1,5 +1,5 @@
-//! Turns the pages of a supervisor into one ordinary delta. So the log, backups, archives and repair
-//! know nothing of supervisors.
+//! Turns the pages of a supervisor into one ordinary delta. So the log, backups, archives and
+//! repair know nothing of supervisors.
 //!
 //! *Invariant*: a delta is published only for the primary, on the version that it names, and with
 //! the digest that it expects.
@@ -70,6 +70,7 @@ pub(crate) async fn commit(
         }
         _ => return Err(Failure::Refused("a piece of a commit is out of order".into())),
     };
+
     let is_short = piece.number == 0
         && piece.pages.len() <= SHORT_BYTES_MAX
         && piece.page_count >= head.page_count;
@@ -83,6 +84,7 @@ pub(crate) async fn commit(
         });
         (rest, slot)
     };
+
     let (rest, _slot) = if is_short {
         work()
     } else {
@@ -123,8 +125,8 @@ impl Pieces {
         let before = snapshot.point().page_count;
         let count = last.page_count;
         self.pages.truncate(count);
-        // Page 1 holds the count, which `freeze` checks. And it would fill missing pages with zeros,
-        // so that a small request could fill the disk.
+        // Page 1 holds the count, which `freeze` checks. And it would fill missing pages with
+        // zeros, so that a small request could fill the disk.
         let lacks = |page| self.pages.page(page).is_none();
         if count != before && (lacks(1) || (before..count).any(|page| lacks(page + 1))) {
             return Err(PagesError::Refused("a new size needs page 1 and each added page"));

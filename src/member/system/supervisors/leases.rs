@@ -12,7 +12,8 @@ use crate::member::{Failure, Member};
 use quire_base::DatabaseName;
 use quire_base::limits::SUPERVISOR_LEASE;
 
-/// A waiting supervisor asks several times a second. It is forgotten after this much silence.
+/// A waiting supervisor asks several times a second. It is forgotten after this long without a
+/// request.
 const STANDBY_SILENCE_MAX: Duration = Duration::from_secs(2);
 
 /// Most waiting supervisors of a database that are remembered.
@@ -41,7 +42,7 @@ pub(super) struct Standby {
     supervisor: u64,
     pub machine: String,
     heard: Duration,
-    /// Set by a handover.
+    /// True if a handover has chosen this standby as the next primary.
     is_successor: bool,
 }
 
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_successor_that_falls_silent_keeps_nobody_out() {
+    fn a_successor_that_stops_asking_keeps_nobody_out() {
         let shop = DatabaseName::new("shop").unwrap();
         let mut leases = OfTerm::default();
         leases.note_standby(&shop, 2, "b");

@@ -9,7 +9,7 @@
 //!   before that has ended. So no program answers with old rows.
 //!
 //! `leases` has the times, `primaries` takes, renews and releases, `commits` turns pages into
-//! deltas, and `setting` has the operator's acts.
+//! deltas, and `setting` has the operator's commands.
 
 mod commits;
 mod leases;
@@ -61,7 +61,7 @@ struct RowChange {
     session: Session,
     member: Arc<Member>,
     term: u64,
-    /// No other change of them is pending.
+    /// The rows at the start. The transaction holds the write slot, so they are current.
     rows: Supervisions,
 }
 

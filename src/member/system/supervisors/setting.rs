@@ -66,7 +66,8 @@ pub(super) async fn check_records_no_changes(
     }
 }
 
-/// Makes it an ordinary database again. Its pages have passed no check, so it gets an import's.
+/// Makes it an ordinary database again. Its pages have passed no check, so they are checked like
+/// those of an import.
 pub(crate) async fn turn_off(member: &Arc<Member>, name: &DatabaseName) -> Result<(), Failure> {
     let term = member.leading_term()?;
     let cancel = Cancel::default();
@@ -142,7 +143,7 @@ pub(crate) async fn clear_alert(member: &Arc<Member>, name: &DatabaseName) -> Re
     change.commit().await
 }
 
-/// On each member: shows the stored alerts as a concern.
+/// On each member: shows the stored alerts as an alarm.
 pub(crate) async fn report_alerts(member: Arc<Member>) {
     loop {
         if let Ok(rows) = member.databases.supervisions().await {
