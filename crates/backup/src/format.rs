@@ -66,7 +66,7 @@ pub struct Header {
     pub lineage: Option<String>,
     /// The clusters that this one was restored from.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub restored_from: Vec<crate::history::Predecessor>,
+    pub restored_from: Vec<Predecessor>,
     /// Name of the schedule that made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<String>,
@@ -74,6 +74,23 @@ pub struct Header {
     /// clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) foreign_until: Option<String>,
+}
+
+/// A cluster that another one was restored from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    pub cluster: String,
+    /// The sum of the versions that its archives showed to the restore, and their last time on its
+    /// own clock. Both are 0 after a restore of backups.
+    pub commits: u64,
+    #[serde(default)]
+    pub latest_ms: u64,
+    /// Time of the restore.
+    #[serde(default)]
+    pub since_ms: u64,
+    /// True if the restore has failed for a database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_partial: bool,
 }
 
 pub(super) mod hexadecimal {

@@ -4,7 +4,7 @@
 
 use anyhow::Result;
 
-use super::directory::{Directory, check_mark, renew_mark};
+use super::directory::Directory;
 use super::line::{Line, Piece};
 use super::name::Link;
 use super::summary::spans;
@@ -123,18 +123,6 @@ async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
         Err(error) if PlaceError::is_missing(&error) => Ok(false),
         checked => checked,
     }
-}
-
-/// Fails if `place` may be a mount point without its storage. If only the mark is gone, and the
-/// archive's `directory` is there, this writes the mark again.
-pub async fn check_storage(place: &Place, directory: &Place) -> Result<()> {
-    let Err(error) = check_mark(place).await else { return Ok(()) };
-
-    let is_mark_missing = !error.is::<PlaceError>();
-    if is_mark_missing && directory.is_directory().await? {
-        return renew_mark(place).await;
-    }
-    Err(error)
 }
 
 /// A file that one member writes, so that the others can show that they have the same storage.

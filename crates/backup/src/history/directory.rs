@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use futures::future::BoxFuture;
 
-use quire_base::{DatabaseId, millis};
+use quire_base::millis;
 
 use super::forks;
 use super::line::{File, Line, Piece};
@@ -22,66 +22,8 @@ use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
 use crate::place::{Place, PlaceError};
 
-/// No database can have this name, so backups may use the same prefix.
-const ROOT: &str = "_archive";
-
 /// A file that is written to learn the time of the destination's own clock.
 const CLOCK: &str = "clock";
-
-/// A file that tells the destination from an empty one, such as a mount point without its storage.
-const MARK: &str = "mark";
-const MARK_TEXT: &str = "Quire keeps archives here.\n";
-
-/// Requests that are made at the same time.
-pub(super) const REQUESTS_MAX: usize = 32;
-
-/// Returns the directory of all archives in the destination `archive`. Only [`mark`] creates it,
-/// because commits that went to a mount point without its storage would be hidden by the next mount.
-pub(super) fn root_of(archive: &Place) -> Place {
-    archive.join(ROOT).never_created()
-}
-
-/// Returns the directory of one database of one cluster, in the destination `archive`.
-pub fn directory_of(archive: &Place, cluster: &str, id: DatabaseId) -> Place {
-    root_of(archive).join(&format!("{cluster}-{id}"))
-}
-
-/// Gives a destination its mark. Returns false if it has the mark already.
-pub async fn mark(archive: &Place) -> Result<bool> {
-    let mark = archive.join(ROOT).join(MARK);
-    let is_new = mark.size().await?.is_none();
-    if is_new {
-        mark.put(MARK_TEXT.into()).await?;
-    }
-    Ok(is_new)
-}
-
-/// Writes the mark again, so that a rule that removes files by their age spares it.
-pub async fn renew_mark(archive: &Place) -> Result<()> {
-    root_of(archive).join(MARK).put(MARK_TEXT.into()).await
-}
-
-/// Removes the empty directories of a cluster's databases. A leader may have died between the last
-/// file and its directory, and releases up to 0.17 have removed none.
-pub async fn remove_empty_directories(archive: &Place, cluster: &str) -> Result<()> {
-    let root @ Place::Local { .. } = root_of(archive) else { return Ok(()) };
-    for entry in root.list().await? {
-        if entry.bytes.is_none() && entry.name.starts_with(&format!("{cluster}-")) {
-            root.join(&entry.name).remove_if_empty().await;
-        }
-    }
-    Ok(())
-}
-
-/// Fails if the destination has no mark.
-pub async fn check_mark(archive: &Place) -> Result<()> {
-    let mark = root_of(archive).join(MARK);
-    ensure!(
-        mark.size().await?.is_some(),
-        "{mark} is missing: mount its storage, or begin again with `quire archive on`"
-    );
-    Ok(())
-}
 
 /// Leaves out the copies that other programs make beside a file, such as `…_shop-copy.log.zst`.
 /// They would pass for a rename. `files` are those of one run.

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use quire_base::DatabaseId;
 
-use super::directory::root_of;
+use super::name::RANDOM_BITS;
+use super::root::root_of;
+use crate::format::Predecessor;
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;
@@ -29,23 +31,6 @@ const EARLIER_NAMES_MAX: usize = 8;
 
 /// Reads of a file that keeps changing.
 const READS_MAX: usize = 4;
-
-/// A cluster that another one was restored from.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Predecessor {
-    pub cluster: String,
-    /// The sum of the versions that its archives showed to the restore, and their last time on its
-    /// own clock. Both are 0 after a restore of backups.
-    pub commits: u64,
-    #[serde(default)]
-    pub latest_ms: u64,
-    /// Time of the restore.
-    #[serde(default)]
-    pub since_ms: u64,
-    /// True if the restore has failed for a database.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_partial: bool,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
@@ -150,6 +135,13 @@ pub struct Leader {
     pub since_ms: u64,
 }
 
+impl Leader {
+    /// Returns the token of the runs that [`Run::begin`](crate::history::Run::begin) makes with `random`.
+    pub fn token_for(random: u64) -> u64 {
+        random >> (64 - RANDOM_BITS)
+    }
+}
+
 impl Facts {
     /// Makes the facts of a cluster without a name and without databases.
     pub fn new(cluster: &str) -> Facts {
@@ -170,6 +162,31 @@ impl Facts {
     pub fn database(&self, id: DatabaseId) -> Option<&Known> {
         let at = self.databases.binary_search_by_key(&id, |it| it.id).ok()?;
         self.databases.get(at)
+    }
+
+    /// Returns the token of the leader that wrote these facts.
+    pub fn token(&self) -> u64 {
+        self.leaders.last().map_or(0, |it| it.token)
+    }
+
+    pub(crate) fn has_leader(&self, token: u64) -> bool {
+        self.leaders.iter().any(|it| it.token == token)
+    }
+
+    pub(crate) fn leader_after(&self, token: u64) -> Option<&Leader> {
+        self.leaders.iter().skip_while(|it| it.token != token).nth(1)
+    }
+
+    /// True when these facts are of a later leader that has in its log all that `earlier` knew.
+    pub(crate) fn succeeds(&self, earlier: &Facts) -> bool {
+        let next = self.leader_after(earlier.token());
+        next.is_some_and(|next| earlier.next_index <= next.first_index)
+    }
+
+    /// True when these facts are of another copy than the one that `token` leads now.
+    /// `all` are the facts of the cluster in one place.
+    pub fn is_rival_of(&self, token: u64, all: &[Facts]) -> bool {
+        self.token() != token && all.iter().all(|other| !other.succeeds(self))
     }
 
     pub fn descends_from(&self, cluster: &str) -> bool {

@@ -1,9 +1,11 @@
 //! A line, and the files that it consists of.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::choosing::succession::Succession;
-use super::facts::Facts;
+use quire_base::DatabaseId;
+
+use super::facts::{Facts, Known};
 use super::name::{Kind, Link, Name};
 use super::segment::Position;
 use crate::place::Place;
@@ -26,6 +28,13 @@ impl Piece {
     pub(super) fn is_backup(&self) -> bool {
         self.file.name.kind == Kind::Backup
     }
+}
+
+/// What has come after a cluster that has a successor.
+pub(crate) struct Succession {
+    /// The successor, and all that were restored or recovered from it in turn.
+    pub clusters: BTreeSet<String>,
+    pub since_ms: u64,
 }
 
 /// One unbroken history of a database: a run, with the runs that it continues.
@@ -66,6 +75,38 @@ impl Line {
         self.name.split('-').next().unwrap_or_default()
     }
 
+    /// Returns the id of the database.
+    pub fn id(&self) -> DatabaseId {
+        self.name.split('-').nth(1).and_then(|id| id.parse().ok()).unwrap_or(0)
+    }
+
+    /// Returns its newest run.
+    pub(crate) fn run(&self) -> u64 {
+        self.runs.first().copied().unwrap_or(0)
+    }
+
+    pub(crate) fn first_version(&self) -> u64 {
+        self.pieces.first().map_or(0, |it| it.file.name.from)
+    }
+
+    /// True when the database has several histories, of which none has replaced the others.
+    pub fn is_fork(&self) -> bool {
+        self.is_forked && self.replaced_by.is_none()
+    }
+
+    pub(crate) fn known(&self) -> Option<&Known> {
+        self.facts.as_ref()?.database(self.id())
+    }
+
+    /// True when its cluster has noted that the database is no longer archived at this place.
+    pub fn is_off(&self) -> bool {
+        self.known().is_some() && self.noted_version().is_none()
+    }
+
+    pub(super) fn noted_version(&self) -> Option<u64> {
+        self.facts.as_ref()?.archived.get(&self.id()).copied()
+    }
+
     /// Returns the file of its last backup.
     pub fn last_backup(&self) -> Option<&Place> {
         self.backups().next_back().map(|it| &it.file.place)
@@ -101,13 +142,6 @@ impl Line {
     /// Returns the size of its files.
     pub fn bytes(&self) -> u64 {
         self.pieces.iter().map(|it| it.file.bytes).sum()
-    }
-
-    /// True when `next` begins with a backup of the same database at this line's last version.
-    pub(super) fn meets(&self, next: &Line) -> bool {
-        let is_same_version =
-            next.backups().next().is_some_and(|first| first.to == self.last_version());
-        is_same_version && next.id() == self.id() && next.follows(self)
     }
 
     /// Returns the last name of the database.

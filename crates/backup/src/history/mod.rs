@@ -4,20 +4,23 @@
 //! A *run* is what one leader has written without a break. A *line* is a run with the runs that it
 //! continues. A *span* is a range of versions of a line that can be restored.
 //!
+//! Each file uses only those above it.
+//!
 //! | file | content |
 //! |---|---|
 //! | `name` | what the name of a file says |
 //! | `segment` | the bytes of a segment |
-//! | `line` | a line and its files |
-//! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
-//! | `forks` | tells a run that repeats commits from one with another history |
+//! | `root` | the directory of all archives at a destination, and its mark |
 //! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
+//! | `line` | a line and its files |
+//! | `forks` | tells a run that repeats commits from one with another history |
+//! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
+//! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //! | `details` | replays commits, to find their SQL, their tables and their rows |
 //! | `choosing` | finds the versions that an operator means |
-//! | `rebuild` | makes an SQLite file of one version, and checks a line |
 //!
 //! *Invariant*: a file never changes. It is removed only after another one has its commits, or
 //! after they have left the time that is kept.
@@ -31,34 +34,34 @@ mod forks;
 mod line;
 mod name;
 mod rebuild;
+mod root;
 mod segment;
 mod summary;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub use crate::format::Predecessor;
 pub use choosing::as_of::AsOf;
-pub use choosing::choice::choose;
+pub use choosing::choice::{Wanted, choose, select};
+pub use choosing::clusters::Scope;
+pub use choosing::plan::{Lack, Missing, Plan, plan};
 pub use choosing::readings::Choice;
-pub use choosing::survey::lines_of;
-pub use directory::{Directory, End, check_mark, directory_of, mark};
-pub use line::Line;
-pub use name::{Link, began_ms};
-pub use rebuild::{Rebuilt, is_outdated, rebuild, verify};
-pub use segment::{Batch, Commit, Position, Time};
-pub use summary::{Span, SpanEnd, show_time, spans};
-pub use writer::{Run, Writer};
-
-pub use choosing::choice::{Wanted, select};
-pub use choosing::plan::{Lack, Missing, Plan, Scope, plan};
+pub use choosing::scan::lines_of;
 pub use choosing::succession::{Claim, successors};
 pub use choosing::survey::Survey;
 pub use choosing::unclear::{Alternative, Unclear};
-pub use condition::{Condition, Witness, check_storage};
+pub use condition::{Condition, Witness};
 pub use details::walk::{Step, Walk, version_near};
 pub use details::{REPLAYED_BYTES_MAX, add_details};
-pub use directory::{remove_empty_directories, renew_mark};
-pub use facts::{Ancestor, Facts, Known, Leader, Origin, Predecessor};
-pub use rebuild::lacks_start;
-pub use segment::PageUse;
-pub use summary::{Notable, Report, report};
+pub use directory::{Directory, End};
+pub use facts::{Ancestor, Facts, Known, Leader, Origin};
+pub use line::Line;
+pub use name::{Link, began_ms};
+pub use rebuild::{Rebuilt, is_outdated, lacks_start, rebuild, verify};
+pub use root::{
+    check_mark, check_storage, directory_of, mark, remove_empty_directories, renew_mark,
+};
+pub use segment::{Batch, Commit, PageUse, Position, Time};
+pub use summary::{Notable, Report, Span, SpanEnd, report, show_time, spans};
+pub use writer::{Run, Writer};

@@ -14,6 +14,10 @@ pub fn began_ms(run: u64) -> u64 {
     run >> RANDOM_BITS
 }
 
+pub(super) fn token_of(run: u64) -> u64 {
+    run & ((1 << RANDOM_BITS) - 1)
+}
+
 /// How a run begins, with the id of the run before it, or 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {

@@ -8,9 +8,9 @@ use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::directory::REQUESTS_MAX;
 use super::line::{Line, Piece};
 use super::name::Link;
+use super::root::REQUESTS_MAX;
 use super::segment::{Commit, Head, read_head};
 use crate::place::PlaceError;
 

@@ -10,7 +10,6 @@ use anyhow::{Result, bail, ensure};
 use super::as_of::AsOf;
 use super::choice::named;
 use super::lineage::{last_lines, show_cluster};
-use super::plan::Scope;
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
 use crate::history::facts::Facts;
@@ -20,20 +19,28 @@ use crate::history::summary::show_time;
 /// Names of databases that describe a cluster.
 const NAMES_MAX: usize = 5;
 
+/// What an operator has asked for.
+#[derive(Clone, Copy)]
+pub struct Scope<'a> {
+    pub as_of: AsOf,
+    /// The id or the name of a cluster.
+    pub from_cluster: Option<&'a str>,
+    /// The running cluster.
+    pub own: Option<&'a str>,
+    /// Names of lines, or of a copy of the cluster.
+    pub lines: &'a [String],
+    /// True when an archive that is known to end too early may give its last version.
+    pub allows_stale: bool,
+    /// True when the command may repeat a restore into the running cluster that was interrupted.
+    pub may_continue: bool,
+}
+
 /// Returns the cluster, if `word` is the name of a copy.
 fn cluster_of_copy(word: &str) -> Option<&str> {
     word.split_once("-copy-").map(|(cluster, _)| cluster)
 }
 
 impl Survey {
-    pub(super) fn facts_of(&self, cluster: &str) -> Option<&Facts> {
-        self.facts.get(cluster).map(|it| &**it)
-    }
-
-    pub(super) fn lines_in(&self, cluster: &str) -> Vec<&Line> {
-        self.lines.iter().filter(|line| line.cluster() == cluster).collect()
-    }
-
     /// Also returns a cluster that has lost all files but its facts.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());

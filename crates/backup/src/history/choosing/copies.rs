@@ -15,22 +15,11 @@ use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
 use crate::history::facts::{Facts, Leader};
 use crate::history::line::{Line, Piece};
-use crate::history::name::{RANDOM_BITS, began_ms};
+use crate::history::name::{began_ms, token_of};
 use crate::history::summary::show_time;
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;
-
-impl Leader {
-    /// Returns the token of the runs that [`Run::begin`](crate::history::Run::begin) makes with `random`.
-    pub fn token_for(random: u64) -> u64 {
-        random >> (64 - RANDOM_BITS)
-    }
-}
-
-fn token_of(run: u64) -> u64 {
-    run & ((1 << RANDOM_BITS) - 1)
-}
 
 impl Line {
     /// True when the leader with this token has written a file of the line.
@@ -49,31 +38,6 @@ fn last_writer(line: &Line) -> Option<(u64, u64)> {
 }
 
 impl Facts {
-    /// Returns the token of the leader that wrote these facts.
-    pub fn token(&self) -> u64 {
-        self.leaders.last().map_or(0, |it| it.token)
-    }
-
-    pub(crate) fn has_leader(&self, token: u64) -> bool {
-        self.leaders.iter().any(|it| it.token == token)
-    }
-
-    pub(crate) fn leader_after(&self, token: u64) -> Option<&Leader> {
-        self.leaders.iter().skip_while(|it| it.token != token).nth(1)
-    }
-
-    /// True when these facts are of a later leader that has in its log all that `earlier` knew.
-    pub(crate) fn succeeds(&self, earlier: &Facts) -> bool {
-        let next = self.leader_after(earlier.token());
-        next.is_some_and(|next| earlier.next_index <= next.first_index)
-    }
-
-    /// True when these facts are of another copy than the one that `token` leads now.
-    /// `all` are the facts of the cluster in one place.
-    pub fn is_rival_of(&self, token: u64, all: &[Facts]) -> bool {
-        self.token() != token && all.iter().all(|other| !other.succeeds(self))
-    }
-
     /// Returns the value of `--line` that chooses this copy.
     pub fn copy_name(&self) -> String {
         format!("{}-copy-{:05x}", self.cluster, self.token())

@@ -5,8 +5,9 @@
 
 use quire_base::DatabaseId;
 
+use super::as_of::AsOf;
 use crate::format::Header;
-use crate::history::facts::{Facts, Known, Origin};
+use crate::history::facts::{Facts, Origin};
 use crate::history::line::Line;
 use crate::history::name::Link;
 use crate::history::summary::show_time;
@@ -31,20 +32,6 @@ pub(super) fn last_lines<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
 }
 
 impl Line {
-    /// Returns the id of the database.
-    pub fn id(&self) -> DatabaseId {
-        self.name.split('-').nth(1).and_then(|id| id.parse().ok()).unwrap_or(0)
-    }
-
-    /// Returns its newest run.
-    pub(crate) fn run(&self) -> u64 {
-        self.runs.first().copied().unwrap_or(0)
-    }
-
-    pub(crate) fn first_version(&self) -> u64 {
-        self.pieces.first().map_or(0, |it| it.file.name.from)
-    }
-
     /// Returns the time of its first version that can be restored.
     pub(crate) fn first_ms(&self) -> u64 {
         match self.backups().next() {
@@ -95,15 +82,6 @@ impl Line {
         newest.is_some_and(|it| it.name.is_encrypted)
     }
 
-    /// True when the database has several histories, of which none has replaced the others.
-    pub fn is_fork(&self) -> bool {
-        self.is_forked && self.replaced_by.is_none()
-    }
-
-    pub(crate) fn known(&self) -> Option<&Known> {
-        self.facts.as_ref()?.database(self.id())
-    }
-
     pub fn origin(&self) -> Option<Origin> {
         self.known()?.origin
     }
@@ -151,11 +129,6 @@ impl Line {
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
 
-    /// True when its cluster has noted that the database is no longer archived at this place.
-    pub fn is_off(&self) -> bool {
-        self.known().is_some() && self.noted_version().is_none()
-    }
-
     /// True when the database was dropped, and the leader's log no longer had all entries before that.
     pub fn has_gap_before_drop(&self) -> bool {
         self.is_dropped() && self.end.is_some_and(|end| !end.time.is_known)
@@ -175,10 +148,6 @@ impl Line {
         // The facts may also be older than the line.
         let is_later = self.facts.as_ref()?.next_index > self.end?.index;
         (is_later && known.name != self.database()).then_some(&known.name)
-    }
-
-    fn noted_version(&self) -> Option<u64> {
-        self.facts.as_ref()?.archived.get(&self.id()).copied()
     }
 
     /// Returns a time by which its cluster had noted a later version than `version`.
@@ -256,6 +225,13 @@ impl Line {
         }
     }
 
+    /// True when `next` begins with a backup of the same database at this line's last version.
+    pub(super) fn meets(&self, next: &Line) -> bool {
+        let is_same_version =
+            next.backups().next().is_some_and(|first| first.to == self.last_version());
+        is_same_version && next.id() == self.id() && next.follows(self)
+    }
+
     /// True when its cluster was recovered from a log that ends before this line does. The versions
     /// may not show that, because new writes take the numbers of the lost ones.
     fn outlasts_recovery(&self) -> bool {
@@ -269,6 +245,27 @@ impl Line {
     fn contradicts_end_of(&self, earlier: &Line) -> bool {
         let joint = self.begin.zip(earlier.end);
         joint.is_some_and(|(begin, end)| begin.version == end.version && begin.digest != end.digest)
+    }
+
+    /// Returns the time from which `cluster` has stood in the place of this line's, if it does.
+    pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
+        let succession = self.succession.as_ref()?;
+        succession.clusters.contains(cluster).then_some(succession.since_ms)
+    }
+
+    pub fn count_successors(&self) -> usize {
+        self.succession.as_ref().map_or(0, |it| it.clusters.len())
+    }
+
+    /// Like `Survey::yields_to`, for two lines with one name. A version may be of either.
+    pub(super) fn yields_to(&self, other: &Line, as_of: AsOf) -> bool {
+        match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
+            // If the restore has failed for this database, a client may have created it empty.
+            (AsOf::Latest, Some(_), _) => other.origin().is_some_and(Origin::is_deliberate),
+            (AsOf::Time(ms), Some(since_ms), _) => since_ms <= ms && self.latest_ms() <= ms,
+            (AsOf::Time(ms), _, Some(since_ms)) => ms < since_ms && ms < self.first_ms(),
+            _ => false,
+        }
     }
 
     pub fn cluster_name(&self) -> Option<&str> {

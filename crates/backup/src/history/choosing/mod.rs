@@ -1,16 +1,20 @@
 //! Finds the versions that an operator means, among all that a place has.
 //!
+//! Each file uses only those above it.
+//!
 //! | file | content |
 //! |---|---|
 //! | `as_of` | a version, a time or `latest` |
-//! | `survey` | reads the lines and the facts of a whole place |
-//! | `copies` | tells apart the copies of a cluster, after a fork |
-//! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
 //! | `lineage` | which line followed which, and what tells lines apart |
+//! | `unclear` | the error if the operator must choose |
 //! | `readings` | finds all versions that a time may mean |
 //! | `choice` | picks the one that an operator means |
-//! | `clusters`, `plan` | do the same for a whole cluster, and for each of its databases |
-//! | `unclear` | the error if the operator must choose |
+//! | `survey` | the lines and the facts of a whole place |
+//! | `copies` | tells apart the copies of a cluster, after a fork |
+//! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
+//! | `scan` | reads a survey |
+//! | `clusters` | picks the cluster that an operator means |
+//! | `plan` | picks a version for each database of that cluster |
 
 pub(super) mod as_of;
 pub(super) mod choice;
@@ -19,6 +23,7 @@ pub(super) mod copies;
 pub(super) mod lineage;
 pub(super) mod plan;
 pub(super) mod readings;
+pub(super) mod scan;
 pub(super) mod succession;
 pub(super) mod survey;
 pub(super) mod unclear;

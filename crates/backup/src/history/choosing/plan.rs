@@ -17,33 +17,18 @@ use quire_base::{DatabaseId, DatabaseName};
 
 use super::as_of::AsOf;
 use super::choice::{explain, list_spans};
+use super::clusters::Scope;
 use super::lineage::{last_lines, show_cluster};
 use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
 use crate::encryption::Identities;
-use crate::history::directory::REQUESTS_MAX;
 use crate::history::facts::{Facts, Origin};
 use crate::history::line::Line;
+use crate::history::root::REQUESTS_MAX;
 use crate::history::summary::show_time;
 
 const DROPPED: &str = "was dropped or replaced";
-
-/// What an operator has asked for.
-#[derive(Clone, Copy)]
-pub struct Scope<'a> {
-    pub as_of: AsOf,
-    /// The id or the name of a cluster.
-    pub from_cluster: Option<&'a str>,
-    /// The running cluster.
-    pub own: Option<&'a str>,
-    /// Names of lines, or of a copy of the cluster.
-    pub lines: &'a [String],
-    /// True when an archive that is known to end too early may give its last version.
-    pub allows_stale: bool,
-    /// True when the command may repeat a restore into the running cluster that was interrupted.
-    pub may_continue: bool,
-}
 
 pub struct Plan<'a> {
     pub cluster: String,

@@ -15,8 +15,9 @@ use quire_base::DatabaseName;
 
 use super::as_of::AsOf;
 use super::survey::Survey;
-use crate::history::facts::{Facts, Known, Origin, Predecessor};
-use crate::history::line::Line;
+use crate::format::Predecessor;
+use crate::history::facts::{Facts, Known, Origin};
+use crate::history::line::{Line, Succession};
 
 /// What a place knows of one cluster.
 pub struct Claim<'a> {
@@ -58,13 +59,6 @@ pub fn successors<'a>(
         }
     }
     found
-}
-
-/// What has come after a cluster that has a successor.
-pub(crate) struct Succession {
-    /// The successor, and all that were restored or recovered from it in turn.
-    pub clusters: BTreeSet<String>,
-    pub since_ms: u64,
 }
 
 fn is_system(database: &str) -> bool {
@@ -218,29 +212,6 @@ impl Survey {
             (AsOf::Time(ms), _, Some(since_ms)) => {
                 ms < since_ms && lines().all(|it| ms < it.first_ms())
             }
-            _ => false,
-        }
-    }
-}
-
-impl Line {
-    /// Returns the time from which `cluster` has stood in the place of this line's, if it does.
-    pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
-        let succession = self.succession.as_ref()?;
-        succession.clusters.contains(cluster).then_some(succession.since_ms)
-    }
-
-    pub fn count_successors(&self) -> usize {
-        self.succession.as_ref().map_or(0, |it| it.clusters.len())
-    }
-
-    /// Like [`Survey::yields_to`], for two lines with one name. A version may be of either.
-    pub(super) fn yields_to(&self, other: &Line, as_of: AsOf) -> bool {
-        match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
-            // If the restore has failed for this database, a client may have created it empty.
-            (AsOf::Latest, Some(_), _) => other.origin().is_some_and(Origin::is_deliberate),
-            (AsOf::Time(ms), Some(since_ms), _) => since_ms <= ms && self.latest_ms() <= ms,
-            (AsOf::Time(ms), _, Some(since_ms)) => ms < since_ms && ms < self.first_ms(),
             _ => false,
         }
     }

@@ -1,23 +1,12 @@
-//! Reads what a place has: the lines of its databases, and the facts of its clusters.
-//!
-//! *Invariant*: a part that cannot be read is noted, and does not hide the others.
+//! What a destination has: the lines of its databases, and the facts of its clusters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
-use futures::future::BoxFuture;
-use futures::{StreamExt as _, stream};
 
-use quire_base::DatabaseId;
-
-use super::copies;
-use super::succession::Succession;
-use crate::history::directory::{Directory, REQUESTS_MAX, root_of};
 use crate::history::facts::Facts;
-use crate::history::line::Line;
-use crate::history::segment::read_head;
-use crate::place::Place;
+use crate::history::line::{Line, Succession};
 
 #[derive(Default)]
 pub struct Survey {
@@ -35,59 +24,7 @@ pub struct Survey {
     pub(super) successions: BTreeMap<String, Arc<Succession>>,
 }
 
-/// The directories that a survey lists.
-#[derive(Clone, Copy)]
-enum Listed<'a> {
-    All,
-    /// Those that the facts do not rule out for this name, and those of these databases.
-    Likely(&'a str, &'a [DatabaseId]),
-}
-
-impl Listed<'_> {
-    fn has(self, directory: &str, stored: &BTreeMap<String, Vec<Facts>>) -> bool {
-        let Listed::Likely(name, ids) = self else { return true };
-        let Some((cluster, id)) = parse_directory_name(directory) else { return true };
-        let Some(all) = stored.get(cluster).filter(|all| !all.is_empty()) else { return true };
-        let may_have_had_name =
-            |facts: &Facts| facts.database(id).is_none_or(|it| it.may_have_had_name(name));
-        ids.contains(&id) || all.iter().any(may_have_had_name)
-    }
-}
-
-/// One copy of a cluster with a fork, and all its copies.
-type View<'a> = (&'a Arc<Facts>, &'a [Arc<Facts>]);
-
-/// Reads `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
-fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
-    let (cluster, id) = name.split_once('-')?;
-    cluster.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some((cluster, id.parse().ok()?))
-}
-
 impl Survey {
-    /// With `database`, it has only the lines of the databases that have ever had this name.
-    pub async fn read(archive: &Place, database: Option<&str>) -> Result<Survey> {
-        Survey::read_view(archive, database, Listed::All, None).await
-    }
-
-    /// Like [`Survey::read`] for one name, but the facts spare it the listings of all other
-    /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
-    /// cluster. If the files show that the facts are outdated, it lists all.
-    pub async fn read_one(archive: &Place, name: &str, ids: &[DatabaseId]) -> Result<Survey> {
-        let survey =
-            Survey::read_view(archive, Some(name), Listed::Likely(name, ids), None).await?;
-        let agrees = |line: &Line| {
-            let is_as_listed = line.known().is_some_and(|known| {
-                known.name == line.database() && known.until_ms.is_some() == line.is_dropped()
-            });
-            is_as_listed && survey.has_current_facts(line.cluster())
-        };
-        let is_settled = !survey.lines.is_empty() && survey.lines.iter().all(agrees);
-        if is_settled && survey.unread_facts.is_empty() {
-            return Ok(survey);
-        }
-        Survey::read(archive, Some(name)).await
-    }
-
     /// True when the place has no file of any archive.
     pub fn is_empty(&self) -> bool {
         let has_no_faults = self.unread_facts.is_empty() && self.unread_directories.is_empty();
@@ -107,171 +44,11 @@ impl Survey {
         self.facts.contains_key(cluster) || self.unread_facts.contains_key(cluster)
     }
 
-    /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
-    pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
-        let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
-        Survey::read_view(archive, None, Listed::All, Some((copy, all))).await
+    pub(super) fn facts_of(&self, cluster: &str) -> Option<&Facts> {
+        self.facts.get(cluster).map(|it| &**it)
     }
 
-    async fn read_view(
-        archive: &Place,
-        database: Option<&str>,
-        listed: Listed<'_>,
-        view: Option<View<'_>>,
-    ) -> Result<Survey> {
-        let root = root_of(archive);
-        let mut survey = Survey::default();
-        let mut directories = Vec::new();
-        let mut stored: BTreeMap<String, Vec<Facts>> = BTreeMap::new();
-        for entry in root.list().await? {
-            let Some(bytes) = entry.bytes else {
-                directories.push(entry.name);
-                continue;
-            };
-            let Some((cluster, _)) = Facts::parse_name(&entry.name) else { continue };
-            match Facts::read_file(&root, &entry.name, bytes).await {
-                Ok(facts) => stored.entry(cluster.to_owned()).or_default().extend(facts),
-                Err(error) => {
-                    survey.unread_facts.insert(cluster.to_owned(), error);
-                }
-            }
-        }
-
-        directories
-            .retain(|name| parse_directory_name(name).is_some() && listed.has(name, &stored));
-        let mut reads = Vec::new();
-        for name in &directories {
-            let view = view.filter(|(copy, _)| name.starts_with(&copy.cluster));
-            reads.push(read_lines(root.join(name), database, view));
-        }
-        let found: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).collect().await;
-        for (name, lines) in directories.into_iter().zip(found) {
-            match lines {
-                Ok(lines) => survey.lines.extend(lines),
-                Err(error) => {
-                    survey.unread_directories.insert(name, error);
-                }
-            }
-        }
-
-        for (cluster, stored) in stored {
-            match view.filter(|(copy, _)| copy.cluster == cluster) {
-                Some((copy, all)) => {
-                    let is_own = |line: &Line| {
-                        copies::owners(line, all).iter().any(|it| Arc::ptr_eq(it, copy))
-                    };
-                    survey.lines.retain(|line| line.cluster() != cluster || is_own(line));
-                    copies::order_lines(&mut survey.lines, copy);
-                    survey.add_facts(cluster, vec![copy.clone()]);
-                }
-                None => {
-                    let found = copies::find(stored, &survey.lines_in(&cluster));
-                    survey.add_facts(cluster, found);
-                }
-            }
-        }
-
-        survey.add_recoveries().await;
-        survey.add_successions();
-        if let Some(name) = database {
-            survey.add_namesakes(name);
-        }
-
-        // A database's id is a position in the log, which a recovered cluster continues.
-        survey.lines.sort_by_cached_key(|line| {
-            let recoveries = line.facts.as_ref().map_or(0, |it| it.recovered_from.len());
-            (recoveries, line.cluster().to_owned(), line.id(), line.run())
-        });
-        Ok(survey)
+    pub(super) fn lines_in(&self, cluster: &str) -> Vec<&Line> {
+        self.lines.iter().filter(|line| line.cluster() == cluster).collect()
     }
-
-    /// Tells each line how much of its cluster's log a recovery has kept, and with what a line
-    /// after a recovery begins.
-    async fn add_recoveries(&mut self) {
-        let mut reads = Vec::new();
-        for line in &mut self.lines {
-            let successors = self.facts.values().filter(|it| it.descends_from(line.cluster()));
-            let first_leaders = successors.filter_map(|it| it.leaders.first());
-            // The recovery's own entry stands between the kept ones and those of the first leader.
-            line.recovered_until = first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
-
-            let is_successor = line.facts.as_ref().is_some_and(|it| !it.recovered_from.is_empty());
-            let first = line.segments().next().filter(|_| is_successor).map(|it| it.file.clone());
-            if let Some(file) = first {
-                reads.push(async move {
-                    line.begin = read_head(&file.place, file.bytes).await.ok().map(|it| it.begin);
-                });
-            }
-        }
-        stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
-    }
-
-    /// Tells each line which unrelated or later clusters had a database `name` that the place lacks.
-    fn add_namesakes(&mut self, name: &str) {
-        let mut without_lines: Vec<&Arc<Facts>> = self.facts.values().collect();
-        without_lines.retain(|facts| {
-            facts.databases.iter().any(|known| known.name == name)
-                && self.lines.iter().all(|line| line.cluster() != facts.cluster)
-        });
-
-        for line in &mut self.lines {
-            let is_no_ancestor = |facts: &&Arc<Facts>| {
-                let succession = self.successions.get(&facts.cluster);
-                !line.descends_from(&facts.cluster)
-                    && succession.is_none_or(|it| !it.clusters.contains(line.cluster()))
-            };
-            line.namesakes =
-                without_lines.iter().copied().filter(is_no_ancestor).cloned().collect();
-        }
-    }
-
-    /// Gives each line of `cluster` the facts of its copy.
-    fn add_facts(&mut self, cluster: String, all: Vec<Arc<Facts>>) {
-        let Some(newest) = all.last() else { return };
-        let has_fork = all.len() > 1;
-        for line in self.lines.iter_mut().filter(|it| it.cluster() == cluster) {
-            let owner = copies::owners(line, &all).pop().unwrap_or(newest);
-            line.facts = Some(owner.clone());
-            if has_fork {
-                line.disputed_from = copies::first_disputed(line, &all);
-            }
-        }
-
-        self.facts.insert(cluster.clone(), newest.clone());
-        if has_fork {
-            self.copies.insert(cluster, all);
-        }
-    }
-}
-
-async fn read_lines(
-    directory: Place,
-    database: Option<&str>,
-    view: Option<View<'_>>,
-) -> Result<Vec<Line>> {
-    let mut listed = Directory::list_names(directory).await?;
-    if let Some((copy, all)) = view {
-        listed.retain_runs(|run| !copies::is_foreign(run, copy, all));
-    }
-    if database.is_some_and(|name| !listed.has_name(name)) {
-        return Ok(Vec::new());
-    }
-    listed.find_lines().await?;
-
-    let mut lines = listed.lines();
-    for line in &mut lines {
-        // If this file is damaged, the restore that needs it says so.
-        if let Some(tip) = line.tip.clone() {
-            line.end = read_head(&tip.place, tip.bytes).await.ok().map(|head| head.end);
-        }
-    }
-    Ok(lines)
-}
-
-/// Returns the lines of each database that has ever had the name `database`, or of all.
-pub fn lines_of<'a>(
-    archive: &'a Place,
-    database: Option<&'a str>,
-) -> BoxFuture<'a, Result<Vec<Line>>> {
-    Box::pin(async move { Ok(Survey::read(archive, database).await?.require_directories()?.lines) })
 }
