@@ -31,7 +31,6 @@ const TAG: &str = "quire";
 
 /// Begins the argument of that stanza, which has the fingerprint of the public keys.
 const FINGERPRINT: &str = "keys1:";
-const FINGERPRINT_BYTES: usize = 8;
 
 /// Bytes that are read at a time. A file up to this size is uploaded in one request.
 const PIECE_BYTES: usize = 4 << 20;
@@ -62,7 +61,7 @@ impl Recipients {
         {
             let parse = |key: &String| Some(Arc::new(key.trim().parse::<R>().ok()?) as _);
             let parsed = keys.iter().map(parse).collect::<Option<_>>()?;
-            Some(Recipients { keys: parsed, fingerprint: fingerprint(keys) })
+            Some(Recipients { keys: parsed, fingerprint: fingerprint_of_keys(keys) })
         }
         // `age` before 1.3 has only this kind.
         #[allow(deprecated)]
@@ -95,13 +94,17 @@ impl Recipients {
     }
 }
 
-fn fingerprint(keys: &[String]) -> String {
+/// Returns 16 hexadecimal digits that stand for `bytes`, and do not reveal them.
+pub(super) fn fingerprint(bytes: &[u8]) -> String {
+    hex::encode(&digest(&SHA256, bytes).as_ref()[..8])
+}
+
+fn fingerprint_of_keys(keys: &[String]) -> String {
     if keys.is_empty() {
         return String::new();
     }
     let keys: BTreeSet<String> = keys.iter().map(|key| key.trim().to_lowercase()).collect();
-    let hash = digest(&SHA256, Vec::from_iter(keys).join(" ").as_bytes());
-    hex::encode(&hash.as_ref()[..FINGERPRINT_BYTES])
+    fingerprint(Vec::from_iter(keys).join(" ").as_bytes())
 }
 
 /// Private keys.

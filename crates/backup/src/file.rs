@@ -3,13 +3,12 @@
 //! *Invariant*: [`BackupReader::next`] returns `None` only after all pages have matched the
 //! header's digest. An error about the file says where the file is damaged.
 
-use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::Bytes;
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use futures::{Stream, StreamExt as _};
 
 use quire_store::pages::page_hash;
 
@@ -19,17 +18,7 @@ use super::place::{Place, PlaceError, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
 use super::threads::blocking;
 
-/// Writes the database in `pieces` to `file`, and reads the file back. Returns the file's size.
-/// After an error there is no file, unless the error says so.
-pub async fn write(
-    file: &Place,
-    header: &Header,
-    pieces: impl Stream<Item = Result<Bytes>>,
-) -> Result<u64> {
-    write_with(file.create().await?, file, header, pieces).await
-}
-
-/// Like [`write()`], but encrypts the file if `to` has keys. It is then checked by its checksum.
+/// Writes the database in `pages` to `file`, and reads the file back. Returns the file's size. If `to` has keys, the file is encrypted, and is checked only by its checksum. After an error there is no file, unless the error says so.
 pub async fn write_to(
     file: &Place,
     header: &Header,
@@ -37,7 +26,7 @@ pub async fn write_to(
     to: &Recipients,
 ) -> Result<u64> {
     if to.is_empty() {
-        return write(file, header, pages).await;
+        return write_with(file.create().await?, file, header, pages).await;
     }
     let mut encoder = BackupEncoder::new(header, pages)?;
     let first = encoder.next().await?.unwrap_or_default();
@@ -47,12 +36,12 @@ pub async fn write_to(
     encryption::write(file, first, rest.boxed(), to).await
 }
 
-/// Like [`write`], with an upload to `file` that has begun.
+/// Like [`write_to`] without keys, with an upload to `file` that has begun.
 pub(super) async fn write_with(
     mut upload: Upload,
     file: &Place,
     header: &Header,
-    pieces: impl Stream<Item = Result<Bytes>>,
+    pieces: Pieces<'_>,
 ) -> Result<u64> {
     if let Err(error) = write_frames(&mut upload, header, pieces).await {
         upload.abort().await;
@@ -98,9 +87,10 @@ pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
     })
 }
 
-/// Reads the header of a backup with `size` bytes. Returns the header and its length.
-pub(super) async fn read_header(file: &Place, size: u64) -> Result<(Header, u64)> {
-    decode_header(file, &file.read(0..size.min(HEADER_BYTES_MAX)).await?)
+/// Reads the header of a backup with `size` bytes.
+pub(super) async fn read_header(file: &Place, size: u64) -> Result<Header> {
+    let (header, _) = decode_header(file, &file.read(0..size.min(HEADER_BYTES_MAX)).await?)?;
+    Ok(header)
 }
 
 fn decode_header(file: &Place, start: &[u8]) -> Result<(Header, u64)> {
@@ -108,12 +98,7 @@ fn decode_header(file: &Place, start: &[u8]) -> Result<(Header, u64)> {
     Header::decode(&encryption::plain_start(start)).map_err(|why| anyhow!("{file} {why}"))
 }
 
-async fn write_frames(
-    upload: &mut Upload,
-    header: &Header,
-    pieces: impl Stream<Item = Result<Bytes>>,
-) -> Result<()> {
-    let pieces = pin!(pieces);
+async fn write_frames(upload: &mut Upload, header: &Header, pieces: Pieces<'_>) -> Result<()> {
     let mut encoder = BackupEncoder::new(header, pieces)?;
     while let Some(frame) = encoder.next().await? {
         upload.write(frame).await?;

@@ -33,7 +33,7 @@ const COMPRESSION_LEVEL: i32 = 3;
 pub(super) const HEADER_BYTES_MAX: u64 = 4096;
 
 /// Description of a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     format: u32,
     pub database: String,
@@ -131,15 +131,7 @@ impl Header {
             page_size,
             pages,
             digest,
-            cluster: None,
-            cluster_name: None,
-            database_id: None,
-            log_index: None,
-            is_imported: false,
-            lineage: None,
-            restored_from: Vec::new(),
-            schedule: None,
-            foreign_until: None,
+            ..Header::default()
         }
     }
 
@@ -159,10 +151,6 @@ impl Header {
     /// Reads the first frame from the start of a file. Returns the header and the frame's length.
     /// An error completes the sentence "FILE ...".
     pub(super) fn decode(start: &[u8]) -> Result<(Header, u64), String> {
-        #[derive(Deserialize)]
-        struct Format {
-            format: u32,
-        }
         if start.starts_with(b"SQLite format 3\0") {
             return Err("is an SQLite file, not a backup: use `quire import`".to_owned());
         }
@@ -175,7 +163,7 @@ impl Header {
         let damaged =
             || "is damaged or cut short in its header, at the start of the file".to_owned();
         let (json, bytes) = read_skippable(start, b"").ok_or_else(damaged)?;
-        let Format { format } = serde_json::from_slice(json).map_err(|_| damaged())?;
+        let format = format_of(json).map_err(|_| damaged())?;
         if format > FORMAT {
             return Err(format!(
                 "has format {format}, of a newer version of quire: use that version"
@@ -185,6 +173,15 @@ impl Header {
         let is_valid = usize::try_from(header.page_size).is_ok_and(is_page_size);
         if is_valid { Ok((header, bytes as u64)) } else { Err(damaged()) }
     }
+}
+
+/// Reads only the key `format` of a JSON object, because a newer format may have other keys.
+pub(super) fn format_of(json: &[u8]) -> serde_json::Result<u32> {
+    #[derive(Deserialize)]
+    struct Format {
+        format: u32,
+    }
+    serde_json::from_slice(json).map(|Format { format }| format)
 }
 
 /// Makes a skippable frame. It contains `content`, the checksum of all bytes before, and `end`.

@@ -38,7 +38,7 @@ pub mod scratch;
 pub mod stream;
 mod threads;
 
-pub use file::{BackupReader, is_sound, write, write_to};
+pub use file::{BackupReader, is_sound, write_to};
 pub use format::{Header, MAGIC};
 pub use place::{Place, PlaceError};
 pub use threads::blocking;

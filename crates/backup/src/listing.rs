@@ -7,17 +7,15 @@
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
-use bytes::Bytes;
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use futures::stream::BoxStream;
-use futures::{Stream, StreamExt as _};
 
 use quire_base::DatabaseName;
 
-use super::encryption::{self, Recipients};
+use super::encryption::{self, Pieces, Recipients};
 use super::format::Header;
 use super::place::{Place, PlaceError};
-use super::retention::Retention;
+
 use super::threads::blocking;
 
 const SUFFIX: &str = ".db.zst";
@@ -71,7 +69,7 @@ pub fn survey<'a>(
     Box::pin(async move {
         async fn read(backup: Backup) -> Found {
             let header = super::file::read_header(&backup.file, backup.bytes).await;
-            Found { backup, header: header.map(|(header, _)| header) }
+            Found { backup, header }
         }
         let reads: Vec<_> = backups(archive, database).await?.into_iter().map(read).collect();
         let mut found: Vec<Found> =
@@ -104,34 +102,12 @@ pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Re
     Ok(has_same_keys && super::is_sound(file).await?)
 }
 
-/// Adds a backup. With `keep`, then removes the oldest backups of this database until that many are
-/// left. Backups of other clusters stay. Returns the new file and its size. May move the header's
-/// time forward by some seconds.
-pub async fn add(
-    archive: &Place,
-    header: &mut Header,
-    pieces: impl Stream<Item = Result<Bytes>>,
-    keep: Option<u64>,
-) -> Result<(Place, u64)> {
-    let earlier = match keep {
-        Some(_) => survey(archive, &DatabaseName::new(&header.database)?).await?,
-        None => Vec::new(),
-    };
-    let file = name_next(archive, &earlier, header, "").await?;
-    let upload = file.create().await?.unless_present();
-    let bytes = super::file::write_with(upload, &file, header, pieces).await?;
-    if let Some(keep) = keep {
-        Retention { keep, of_any_cluster: false }.apply(header, earlier).await?;
-    }
-    Ok((file, bytes))
-}
-
-/// Adds a backup, and removes none. Its header notes which of `earlier` are of other clusters.
+/// Adds a backup. Returns the new file and its size. The header records which of `earlier` are of other clusters, and its time may move forward by some seconds.
 pub fn add_after<'a>(
     archive: &'a Place,
     earlier: &'a [Found],
     header: &'a mut Header,
-    pieces: BoxStream<'a, Result<Bytes>>,
+    pieces: Pieces<'a>,
     to: &'a Recipients,
 ) -> BoxFuture<'a, Result<(Place, u64)>> {
     Box::pin(async move {

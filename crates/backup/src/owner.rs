@@ -7,16 +7,11 @@
 
 use std::collections::BTreeMap;
 
+use super::encryption::fingerprint;
 use super::format::Header;
 
 /// Stands for the cluster of unnamed backups.
 pub const UNNAMED: &str = "none";
-
-/// Returns 16 hexadecimal digits that stand for `bytes`, and do not reveal them.
-fn fingerprint(bytes: &[u8]) -> String {
-    let digest = ring::digest::digest(&ring::digest::SHA256, bytes);
-    hex::encode(&digest.as_ref()[..8])
-}
 
 /// Returns the name of the cluster `id` in backups. `None` for 0, which a member has until it joins.
 pub fn cluster_name(id: u64) -> Option<String> {

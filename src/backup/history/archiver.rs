@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::cursor::{Cursor, LargeDelta, Pause, Rename, Scan, name_before_next_change, read_part};
 use super::upkeep::Upkeep;
+use super::waiting::ask;
 use crate::backup::job::recipients;
 use crate::member::archives::{self, EVERY_MIN};
 use crate::member::{ArchiveState, Failure, Parked};
@@ -696,9 +697,7 @@ impl Archiver {
 
         // The check after this round decides whether a new line must begin.
         tracing::warn!(database = self.upkeep.archive.database, file, "an archive has lost a file");
-        self.upkeep.state.send_modify(|state| {
-            state.ask_for_check();
-        });
+        ask(&self.upkeep.state, ArchiveState::ask_for_check);
         Ok(())
     }
 

@@ -11,16 +11,14 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::requests::{REPLAY_MAX, ReplayTurn};
+use super::requests::{REPLAY_MAX, ReplayTurn, lines_of};
 pub(crate) use super::rows::ChangeKind;
 use super::rows::{self, Room, TableChange};
 use super::status;
 use super::waiting::{flush_all, listed};
 use crate::member::archives::Archive;
 use crate::member::{Failure, Member};
-use quire_backup::Place;
-use quire_backup::history::{Directory, Line, Step, Walk};
-use quire_backup::history::{check_mark, directory_of, is_outdated, version_near};
+use quire_backup::history::{Line, Step, Walk, is_outdated, version_near};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
 
@@ -134,11 +132,7 @@ async fn read(
     filter: Option<&Filter>,
 ) -> Result<Listing> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-    let place = Place::parse(&archive.destination).await?;
-    let lines = Directory::list(directory_of(&place, &cluster, archive.id)).await?.lines();
-    if lines.is_empty() {
-        check_mark(&place).await?;
-    }
+    let lines = lines_of(archive, &cluster).await?;
 
     let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
     let data_dir = member.config().data_dir.clone();

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::waiting::{LOOK, State, state_of};
-use crate::member::{Failure, Member, archives};
+use super::waiting::{LOOK, State, ask, state_of};
+use crate::member::{ArchiveState, Failure, Member, archives};
 use quire_base::DatabaseId;
 
 /// Longest time by which the archives delay a stop.
@@ -72,9 +72,7 @@ impl Behind {
         }
 
         // A check begins with the new commits. Unlike a request for a segment, it asks no quorum.
-        behind.state.send_modify(|state| {
-            state.ask_for_check();
-        });
+        ask(&behind.state, ArchiveState::ask_for_check);
         Some(behind)
     }
 

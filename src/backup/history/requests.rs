@@ -8,7 +8,9 @@ use anyhow::Context as _;
 use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::status;
-use super::waiting::{LOOK, flush_all, listed, named, refuse, running, state_of, while_leading};
+use super::waiting::{
+    LOOK, ask, flush_all, listed, named, refuse, running, state_of, while_leading,
+};
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
 use crate::member::{ArchiveState, Failure, Member};
@@ -52,8 +54,7 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
         // A look judges the files up to the archive's version, so that must be the present one.
         flush_all(member, std::slice::from_ref(archive)).await?;
         let state = state_of(member, archive).await?;
-        let mut asked = 0;
-        state.send_modify(|state| asked = state.ask_for_backup());
+        let asked = ask(&state, ArchiveState::ask_for_backup);
 
         while state.borrow().backups_done < asked {
             member.leading_term()?;
@@ -98,8 +99,7 @@ pub(crate) async fn wait_for_backup(
     let begun = async {
         // The files may have gone since the last look, and now is the last chance for a backup.
         let state = state_of(member, archive).await?;
-        let mut asked = 0;
-        state.send_modify(|state| asked = state.ask_for_check());
+        let asked = ask(&state, ArchiveState::ask_for_check);
         let is_over = |state: &ArchiveState| state.checks_done >= asked || state.error.is_some();
         let checked = async { drop(state.subscribe().wait_for(is_over).await) };
         let _ = tokio::time::timeout(CHECK_MAX, checked).await;
@@ -185,13 +185,9 @@ pub(crate) async fn describe(
             readable.clone_from(&lines);
         }
 
-        for Archive { id, destination, .. } in &all {
-            let place = Place::parse(destination).await?;
-            let found = Directory::list(directory_of(&place, &cluster, *id)).await?.lines();
-            if found.is_empty() {
-                check_mark(&place).await?;
-            }
-            if details == Details::All || member.catalog().by_id(*id).is_some() {
+        for archive in &all {
+            let found = lines_of(archive, &cluster).await?;
+            if details == Details::All || member.catalog().by_id(archive.id).is_some() {
                 readable.extend(found.iter().cloned());
             }
             lines.extend(found);
@@ -208,6 +204,16 @@ pub(crate) async fn describe(
         replay(member, report, readable).await
     };
     read.await.or_else(|error| refuse(format!("{error:#}")))
+}
+
+/// Lists the lines of `archive`. A mount point without its storage is an error, and not empty.
+pub(super) async fn lines_of(archive: &Archive, cluster: &str) -> anyhow::Result<Vec<Line>> {
+    let place = Place::parse(&archive.destination).await?;
+    let lines = Directory::list(directory_of(&place, cluster, archive.id)).await?.lines();
+    if lines.is_empty() {
+        check_mark(&place).await?;
+    }
+    Ok(lines)
 }
 
 /// `archive off` forgets the dropped databases of a name, although their files stay. Returns the

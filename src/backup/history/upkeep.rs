@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::cursor::Moment;
 use super::mentions::Mentions;
 use super::storage::Storage;
 use super::tenure::Tenure;
+use super::waiting::{State, ask};
 use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, Edit, Settings};
 use crate::member::{ArchiveState, Member, copies};
@@ -60,7 +60,7 @@ fn idle_pause(keep: Duration, files: usize) -> Duration {
 pub(super) struct Upkeep {
     pub member: Arc<Member>,
     pub archive: Archive,
-    pub state: Arc<watch::Sender<ArchiveState>>,
+    pub state: State,
     pub storage: Arc<Storage>,
     pub mentions: Arc<Mentions>,
     pub tenure: Tenure,
@@ -277,15 +277,13 @@ impl Upkeep {
 
     /// Has the archiver write a segment. If that fails, the run ends, and this wait with it.
     async fn wait_for_segment(&self) {
-        let mut request = 0;
-        self.state.send_modify(|state| request = state.ask_for_segment());
+        let request = ask(&self.state, ArchiveState::ask_for_segment);
         self.wait_until(|state| state.answered >= request).await;
     }
 
     /// Has the archiver look for lost files. If it finds some, the run ends, and this wait with it.
     async fn wait_for_check(&self) {
-        let mut request = 0;
-        self.state.send_modify(|state| request = state.ask_for_check());
+        let request = ask(&self.state, ArchiveState::ask_for_check);
         self.wait_until(|state| state.checks_done >= request).await;
     }
 

@@ -23,6 +23,13 @@ pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Failure> {
     Err(Failure::Refused(why.into()))
 }
 
+/// Wakes the archiver with a request, such as [`ArchiveState::ask_for_check`]. Returns its number.
+pub(super) fn ask(state: &State, request: fn(&mut ArchiveState) -> u64) -> u64 {
+    let mut number = 0;
+    state.send_modify(|state| number = request(state));
+    number
+}
+
 /// Returns all archives, as the confirmed leader has them now.
 pub(super) async fn listed(member: &Arc<Member>) -> Result<Vec<Archive>, Failure> {
     member.confirm_by_quorum().await?;
@@ -88,8 +95,7 @@ pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), F
     // An archiver that has not started yet looks at its files by itself.
     let mut requests = Vec::new();
     for state in all.iter().filter_map(|archive| running(member, archive)) {
-        let mut asked = 0;
-        state.send_modify(|state| asked = state.ask_for_check());
+        let asked = ask(&state, ArchiveState::ask_for_check);
         requests.push((state, asked));
     }
 
@@ -114,7 +120,7 @@ pub(super) async fn check_all(member: &Member, all: &[&Archive]) -> Result<(), F
 /// there are no others. An archive that fails is not waited for.
 pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Failure> {
     let mut requests = Vec::new();
-    let ask = async {
+    let ask_each = async {
         for archive in all {
             let state = state_of(member, archive).await?;
             let mut asked = 0;
@@ -126,7 +132,7 @@ pub(super) async fn flush_all(member: &Member, all: &[Archive]) -> Result<(), Fa
         }
         Ok(())
     };
-    let mut is_late = while_leading(member, ask).await?.is_none();
+    let mut is_late = while_leading(member, ask_each).await?.is_none();
 
     // Each archive has its own time limit, because they take turns to write.
     let mut last_error = None;

@@ -160,8 +160,7 @@ impl Replay<'_> {
 }
 
 async fn database_bytes(backup: &Piece) -> Result<u64> {
-    let (header, _) = read_header(&backup.file.place, backup.file.bytes).await?;
-    Ok(u64::from(header.pages) * u64::from(header.page_size))
+    Ok(read_header(&backup.file.place, backup.file.bytes).await?.bytes())
 }
 
 fn file_bytes(segments: &[&Piece]) -> u64 {

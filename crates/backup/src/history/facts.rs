@@ -14,7 +14,7 @@ use quire_base::DatabaseId;
 
 use super::name::RANDOM_BITS;
 use super::root::root_of;
-use crate::format::Predecessor;
+use crate::format::{Predecessor, format_of};
 use crate::place::{Place, PlaceError};
 
 const FORMAT: u32 = 1;
@@ -32,7 +32,7 @@ const EARLIER_NAMES_MAX: usize = 8;
 /// Reads of a file that keeps changing.
 const READS_MAX: usize = 4;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Facts {
     format: u32,
     pub cluster: String,
@@ -60,7 +60,7 @@ pub struct Ancestor {
     pub until_ms: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known {
     pub id: DatabaseId,
     /// Its last name.
@@ -145,18 +145,7 @@ impl Leader {
 impl Facts {
     /// Makes the facts of a cluster without a name and without databases.
     pub fn new(cluster: &str) -> Facts {
-        Facts {
-            format: FORMAT,
-            cluster: cluster.to_owned(),
-            name: None,
-            recovered_from: Vec::new(),
-            restored_from: Vec::new(),
-            leaders: Vec::new(),
-            written_ms: 0,
-            next_index: 0,
-            archived: BTreeMap::new(),
-            databases: Vec::new(),
-        }
+        Facts { format: FORMAT, cluster: cluster.to_owned(), ..Facts::default() }
     }
 
     pub fn database(&self, id: DatabaseId) -> Option<&Known> {
@@ -230,18 +219,7 @@ impl Facts {
         let new = present.keys().copied().collect();
         let since_ms = self.written_ms.min(now_ms);
         for (id, name) in present {
-            self.databases.push(Known {
-                id,
-                name,
-                earlier_names: Vec::new(),
-                origin: None,
-                lineage: None,
-                is_empty: false,
-                is_unwritten: false,
-                since_ms,
-                until_ms: None,
-                keep_ms: None,
-            });
+            self.databases.push(Known { id, name, since_ms, ..Known::default() });
         }
         self.written_ms = now_ms;
         self.tidy();
@@ -334,11 +312,6 @@ impl Facts {
 
     /// Returns `None` if the next leader has removed the file since the listing.
     pub(super) async fn read_file(root: &Place, name: &str, bytes: u64) -> Result<Option<Facts>> {
-        #[derive(Deserialize)]
-        struct Format {
-            format: u32,
-        }
-
         let file = root.join(name);
         let damaged = || format!("{file} is damaged");
         let mut bytes = bytes;
@@ -347,7 +320,7 @@ impl Facts {
             ensure!(bytes <= BYTES_MAX, damaged());
             let read = async {
                 let json = file.read(0..bytes).await?;
-                let Format { format } = serde_json::from_slice(&json).with_context(damaged)?;
+                let format = format_of(&json).with_context(damaged)?;
                 anyhow::Ok((json, format))
             };
             let error = match read.await {

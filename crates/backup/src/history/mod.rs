@@ -43,11 +43,10 @@ mod writer;
 
 pub use crate::format::Predecessor;
 pub use choosing::as_of::AsOf;
-pub use choosing::choice::{Wanted, choose, select};
+pub use choosing::choice::{Wanted, select};
 pub use choosing::clusters::Scope;
 pub use choosing::plan::{Lack, Missing, Plan, plan};
 pub use choosing::readings::Choice;
-pub use choosing::scan::lines_of;
 pub use choosing::succession::{Claim, successors};
 pub use choosing::survey::Survey;
 pub use choosing::unclear::{Alternative, Unclear};

@@ -11,7 +11,7 @@ use quire_base::codec::{Malformed, Reader, put_bytes_u32};
 use quire_store::pages::{ChangedPage, DeltaHeader, is_page_size};
 
 use crate::encryption::{self, Identities};
-use crate::format::{hexadecimal, read_skippable, skippable};
+use crate::format::{format_of, hexadecimal, read_skippable, skippable};
 use crate::place::Place;
 use crate::stream::Collected;
 use crate::threads::blocking;
@@ -306,15 +306,10 @@ pub(super) fn put_record(out: &mut Vec<u8>, time: Time, is_last: bool, bytes: &[
 
 /// Returns the head at the `start` of a file, and its length in bytes.
 fn decode_head(file: &Place, start: &[u8]) -> Result<(Head, usize)> {
-    #[derive(Deserialize)]
-    struct Format {
-        format: u32,
-    }
     let damaged = || anyhow!("{file} is damaged or cut short in its header");
     let (json, length) = read_skippable(start, b"").ok_or_else(damaged)?;
 
-    // The format comes first, because a newer head may have other fields.
-    let Format { format } = serde_json::from_slice(json).map_err(|_| damaged())?;
+    let format = format_of(json).map_err(|_| damaged())?;
     ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
 
     let head: Head = serde_json::from_slice(json).map_err(|_| damaged())?;

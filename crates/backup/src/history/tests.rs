@@ -129,12 +129,12 @@ impl Archive {
     }
 
     async fn lines(&self) -> Result<Vec<Line>> {
-        lines_of(&Place::local(self.dir.path()), Some("shop")).await
+        lines_of_shop(self.dir.path()).await
     }
 
     async fn restore(&self, as_of: AsOf) -> Result<Vec<u8>> {
         let lines = self.lines().await?;
-        let choice = choose(&lines, "shop", as_of, &self.keys).await?;
+        let choice = select(&lines, &shop_at(as_of), &self.keys).await?;
         let rebuilt = rebuild(choice.line, choice.version, &self.keys, self.dir.path()).await?;
         Ok(std::fs::read(rebuilt.file.path())?)
     }
@@ -145,6 +145,22 @@ impl Archive {
 
     async fn faults(&self) -> Result<Vec<String>> {
         Ok(verify(&mut self.lines().await?[0], &self.keys, self.dir.path()).await?.0)
+    }
+}
+
+async fn lines_of_shop(directory: &Path) -> Result<Vec<Line>> {
+    Ok(Survey::read(&Place::local(directory), Some("shop")).await?.require_directories()?.lines)
+}
+
+fn shop_at(as_of: AsOf) -> Wanted<'static> {
+    Wanted {
+        database: "shop",
+        as_of,
+        from_cluster: None,
+        lines: &[],
+        own: None,
+        is_own_meant: false,
+        accepts_off: false,
     }
 }
 
@@ -492,9 +508,9 @@ fn the_stored_sample_opens() -> Result<()> {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/history");
     let keys = Identities::parse(&std::fs::read_to_string(samples.join("sample.key"))?)?;
     runtime().block_on(async {
-        let (lines, scratch) =
-            (lines_of(&Place::local(samples), Some("shop")).await?, tempfile::tempdir()?);
-        let choice = choose(&lines, "shop", AsOf::Latest, &keys).await?;
+        let lines = lines_of_shop(&samples).await?;
+        let scratch = tempfile::tempdir()?;
+        let choice = select(&lines, &shop_at(AsOf::Latest), &keys).await?;
         let rebuilt = rebuild(choice.line, choice.version, &keys, scratch.path()).await?;
         assert_eq!((rebuilt.version, rebuilt.digest), (3, SAMPLE_DIGEST));
         Ok(())

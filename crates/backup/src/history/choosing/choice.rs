@@ -408,23 +408,3 @@ pub(super) fn explain(found: &[Choice<'_>]) -> &'static str {
         ""
     }
 }
-
-/// Finds the one version that `as_of` means among `lines`, which are those of
-/// [`lines_of`](crate::history::lines_of).
-pub async fn choose<'a>(
-    lines: &'a [Line],
-    database: &str,
-    as_of: AsOf,
-    keys: &Identities,
-) -> Result<Choice<'a>> {
-    let wanted = Wanted {
-        database,
-        as_of,
-        from_cluster: None,
-        lines: &[],
-        own: None,
-        is_own_meant: false,
-        accepts_off: false,
-    };
-    select(lines, &wanted, keys).await
-}

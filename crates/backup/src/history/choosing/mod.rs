@@ -23,7 +23,7 @@ pub(super) mod copies;
 pub(super) mod lineage;
 pub(super) mod plan;
 pub(super) mod readings;
-pub(super) mod scan;
+mod scan;
 pub(super) mod succession;
 pub(super) mod survey;
 pub(super) mod unclear;

@@ -41,15 +41,7 @@ pub struct Choice<'a> {
 impl<'a> Choice<'a> {
     fn new(line: &'a Line, piece: &'a Piece, version: u64) -> Choice<'a> {
         let database = &piece.file.name.database;
-        Choice {
-            line,
-            version,
-            database,
-            file: Some(&piece.file),
-            is_past_end: false,
-            until_ms: None,
-            unseen_ms: None,
-        }
+        Choice { version, database, file: Some(&piece.file), ..Choice::last(line) }
     }
 
     pub(crate) fn last(line: &'a Line) -> Choice<'a> {

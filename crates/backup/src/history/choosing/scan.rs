@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anyhow::Result;
-use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 
 use quire_base::DatabaseId;
@@ -232,12 +231,4 @@ async fn read_lines(
         }
     }
     Ok(lines)
-}
-
-/// Returns the lines of each database that has ever had the name `database`, or of all.
-pub fn lines_of<'a>(
-    archive: &'a Place,
-    database: Option<&'a str>,
-) -> BoxFuture<'a, Result<Vec<Line>>> {
-    Box::pin(async move { Ok(Survey::read(archive, database).await?.require_directories()?.lines) })
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use rusqlite::Connection;
 
+use quire_base::sql::lexer::quoted;
 use quire_store::pages::PageNo;
 
 /// Limit of the SQL of one commit.
@@ -34,10 +35,6 @@ struct Object {
 
 /// The objects by kind and name.
 pub(super) struct Schema(BTreeMap<(String, String), Object>);
-
-fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
 
 /// Quotes a name only if a reader could not tell where it ends.
 fn shown(name: &str) -> String {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use clap::Args;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use hyper::Method;
 use rusqlite::fallible_iterator::FallibleIterator as _;
 use rusqlite::types::ValueRef;
@@ -58,17 +59,8 @@ pub struct PastArgs {
     pub identity: IdentityArgs,
 }
 
-/// Reads the lines of one name. `ids` are those that have it in a running cluster, and `None` if
-/// that cluster may have renamed a database just now, and does not tell which.
-async fn survey_one(
-    place: &Place,
-    name: &DatabaseName,
-    ids: Option<&[DatabaseId]>,
-) -> Result<Survey> {
-    match ids {
-        Some(ids) => Survey::read_one(place, name.as_str(), ids).await,
-        None => Survey::read(place, Some(name.as_str())).await,
-    }
+async fn parse_all(texts: Vec<String>) -> Result<Vec<Place>> {
+    stream::iter(&texts).then(|text| Place::parse(text)).try_collect().await
 }
 
 pub(super) async fn lines_at(place: &str, name: &DatabaseName) -> Result<Vec<Line>> {
@@ -79,7 +71,7 @@ pub(super) async fn lines_at(place: &str, name: &DatabaseName) -> Result<Vec<Lin
 /// The places of an archive.
 struct Source {
     places: Vec<Place>,
-    /// For [`survey_one`].
+    /// The databases that have the name in a running cluster. `None` if that cluster may have renamed one just now, and does not tell which.
     ids: Option<Vec<DatabaseId>>,
     /// The running cluster, if it archives the database.
     cluster: Option<String>,
@@ -148,10 +140,7 @@ impl Source {
             }
             (None, Err(error)) => return Err(error),
         };
-        let mut places = Vec::new();
-        for text in texts {
-            places.push(Place::parse(&text).await?);
-        }
+        let places = parse_all(texts).await?;
         Ok(Source { places, ids: Some(ids), cluster, is_complete, is_behind: false })
     }
 
@@ -171,15 +160,8 @@ impl Source {
             Some(state) = State::when_stuck(api, database) => state,
         };
 
-        let mut places = Vec::new();
-        match place {
-            Some(place) => places.push(Place::parse(place).await?),
-            None => {
-                for destination in &state.destinations {
-                    places.push(Place::parse(destination).await?);
-                }
-            }
-        }
+        let texts = place.map_or_else(|| state.destinations.clone(), |it| vec![it.to_owned()]);
+        let places = parse_all(texts).await?;
         let cluster = api.get_as::<ClusterState>("/cluster").await?.cluster;
         let is_behind = !state.is_current;
         let source = Source { places, ids: None, cluster, is_complete: false, is_behind };
@@ -194,7 +176,10 @@ impl Source {
     async fn all_lines(&self, database: &DatabaseName) -> Result<Vec<Line>> {
         let mut lines = Vec::new();
         for place in &self.places {
-            let survey = survey_one(place, database, self.ids.as_deref()).await?;
+            let survey = match &self.ids {
+                Some(ids) => Survey::read_one(place, database.as_str(), ids).await?,
+                None => Survey::read(place, Some(database.as_str())).await?,
+            };
             for error in survey.unread_facts.values() {
                 note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
             }

@@ -32,9 +32,6 @@ use crate::scratch;
 /// The leader merges and removes files while they are read. This is the most checks of one line.
 const ATTEMPTS_MAX: usize = 3;
 
-/// Databases without an archive that a warning names.
-const NAMED_MAX: usize = 10;
-
 async fn flush(api: &Api, path: &str) -> Result<Flushed> {
     api.call_as(Method::POST, path, Json::Null).await
 }
@@ -662,8 +659,7 @@ async fn warn_of_others(
 
 fn warn_of_unarchived(others: &[&str], place: &str) {
     if !others.is_empty() {
-        let named = others[..others.len().min(NAMED_MAX)].join(", ");
-        let more = if others.len() > NAMED_MAX { ", ..." } else { "" };
-        note(format_args!("warning: these databases are not archived to {place}: {named}{more}"));
+        let names = sets::some_of(&Vec::from_iter(others.iter().map(|it| it.to_string())));
+        note(format_args!("warning: these databases are not archived to {place}: {names}"));
     }
 }

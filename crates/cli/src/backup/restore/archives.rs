@@ -369,20 +369,16 @@ impl Several<'_> {
 
         let end_ms = self.lines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
         let interval = self.targets().filter_map(|(name, _)| archived?.interval_of(name)).max();
-        let text = match interval.filter(|seconds| *seconds > 1) {
-            _ if source.saved.len() == 1 => past::open_end(last),
-            Some(seconds) => format!(
-                "the archives end at {}. No running cluster has confirmed that, so later commits \
-                 may be missing, and those of the {} before",
-                show_time(end_ms),
-                show_keep(seconds)
-            ),
-            None => format!(
-                "the archives end at {}. No running cluster has confirmed that, so later commits \
-                 may be missing",
-                show_time(end_ms)
-            ),
-        };
+        let mut text = format!(
+            "the archives end at {}. No running cluster has confirmed that, so later commits may be \
+             missing",
+            show_time(end_ms)
+        );
+        if source.saved.len() == 1 {
+            text = past::open_end(last);
+        } else if let Some(seconds) = interval.filter(|seconds| *seconds > 1) {
+            text += &format!(", and those of the {} before", show_keep(seconds));
+        }
         source.doubts.push(Doubt::new(Kind::Remark, text));
     }
 
