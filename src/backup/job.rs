@@ -30,7 +30,7 @@ use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
 /// Failed databases that the error of a run names. The log has all.
 const NAMED_MAX: usize = 10;
 
-/// Listings of a set in one run. A service may create tenants without end.
+/// Listings of a database set in one run. A service may create tenants without end.
 const LISTINGS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ pub(crate) async fn answer(member: &Arc<Member>, body: &[u8]) -> Result<Bytes, P
 /// Runs a job on the clients' runtime. Dropping the future ends the job.
 pub(super) async fn run(member: &Arc<Member>, job: Job) -> Result<(), String> {
     if member.config().hosted.is_some() {
-        // Each client of a host would be able to write files with the host's rights.
+        // Each client could write files with the rights of the program that embeds the node.
         return Err("a node of libdqlite runs no schedules: use `quire backup`".to_owned());
     }
     let of = member.clone();
@@ -186,6 +186,7 @@ impl Run {
             }
         }
 
+        // The list is written after failures too, so that a restore can name the missing backups.
         let listed = self.write_list(member, &saved, &failed).await;
         match first_error {
             Some(first) if failed.len() == 1 => Err(first),

@@ -1,4 +1,4 @@
-//! Backups. The crate `quire-backup` has their files and places.
+//! Backups. The crate `quire-backup` has their files, directories and buckets.
 //!
 //! | file | content |
 //! |---|---|

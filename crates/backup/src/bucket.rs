@@ -1,7 +1,7 @@
 //! The clients of S3-compatible buckets. Their address and credentials come from this process's
 //! environment (`AWS_*`).
 //!
-//! *Invariant*: all places in one bucket share a client, and so its connections, its credentials,
+//! *Invariant*: all paths in one bucket share a client, and so its connections, its credentials,
 //! and its pauses when the store asks for fewer requests.
 
 mod hedge;
@@ -66,7 +66,7 @@ pub fn requests() -> Vec<(String, Requests)> {
 
 #[derive(Clone)]
 pub(crate) struct Clients {
-    /// It gives up soon.
+    /// Gives up soon, for the first request. The other one waits out a store that is busy or away.
     pub hasty: Arc<AmazonS3>,
     pub patient: Arc<AmazonS3>,
 }

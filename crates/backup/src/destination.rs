@@ -1,4 +1,4 @@
-//! The destination of a schedule as text. One place has many spellings.
+//! A destination as text. One directory has many spellings, such as `/b`, `/b/` and a link to it.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::time::Duration;
@@ -19,8 +19,8 @@ pub fn plain(text: &str) -> String {
     format!("{start}{}", parts.join("/"))
 }
 
-/// Returns for each of `others` whether it is the place `text`. Links, `..` and mounts are followed
-/// as this machine sees them.
+/// Returns for each of `others` whether it is the same destination as `text`. Links, `..` and
+/// mounts are followed as this machine sees them.
 pub async fn find_same(text: &str, others: Vec<String>) -> Vec<bool> {
     let text = plain(text);
     let by_text: Vec<bool> = others.iter().map(|other| plain(other) == text).collect();

@@ -284,7 +284,7 @@ pub(super) async fn read(file: &Place, size: u64, keys: &Identities) -> Result<P
         return Ok(all.boxed());
     }
     let name = file.to_string();
-    // The error of a place passes through the library.
+    // A failure of the disk or the store passes through `age`, and must not be taken for damage.
     let explain = move |error: io::Error| match error.downcast::<PlaceError>() {
         Ok(error) => error.into(),
         Err(error) => anyhow!("{name} is damaged or cut short ({error})"),

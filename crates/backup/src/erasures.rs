@@ -161,8 +161,8 @@ impl SavedState {
         Ok(ends.iter().any(|line| !line.is_off()))
     }
 
-    /// Returns the last line of the database itself in each cluster, and the last line of those that
-    /// have taken its place. Each of those has got the erasures of the one before it.
+    /// Returns the last line of the database itself in each cluster, and the last line of the
+    /// databases that have replaced it. Each of those has got the erasures of the one before it.
     fn ends_in<'a>(&self, survey: &'a Survey, own: &str, read: &[DatabaseId]) -> Vec<&'a Line> {
         let mut lines = Vec::from_iter(&survey.lines);
         lines.retain(|it| it.cluster() != own || !read.contains(&it.id()));

@@ -18,7 +18,9 @@ use super::place::{Place, PlaceError, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
 use super::threads::blocking;
 
-/// Writes the database in `pages` to `file`, and reads the file back. Returns the file's size. If `to` has keys, the file is encrypted, and is checked only by its checksum. After an error there is no file, unless the error says so.
+/// Writes the database in `pages` to `file`, and reads the file back. Returns the file's size. If
+/// `to` has keys, the file is encrypted, and is checked only by its checksum. After an error there
+/// is no file, unless the error says so.
 pub async fn write_to(
     file: &Place,
     header: &Header,
@@ -68,8 +70,8 @@ pub(super) async fn write_with(
     }
 }
 
-/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its place fails. Of
-/// an encrypted backup, only the header can be checked.
+/// Reads a whole backup. Returns false if it is damaged or gone, and fails if its disk or store
+/// fails. Of an encrypted backup, only the header can be checked.
 pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
     Box::pin(async move {
         match async { BackupReader::open(file, &Identities::default()).await?.verify().await }.await

@@ -9,13 +9,16 @@
 //! | `file` | writes a backup file, and reads it with all checks |
 //! | `stream` | makes and reads the bytes of a backup in order, as over HTTP |
 //! | `listing` | a directory of backups: names and listing |
+//! | `inventory` | the list of databases that a run of backups leaves |
 //! | `owner` | decides which cluster a backup belongs to |
 //! | `retention` | removes old backups |
-//! | `destination` | the spellings of a schedule's place |
+//! | `destination` | compares the spellings of a destination |
 //! | `scratch` | the directory for temporary copies |
 //! | `threads` | runs work that may block |
 //! | `erasures` | finds the erasures of keys that came after a saved state |
 //! | `history` | the continuous archive: each commit, between backups |
+//!
+//! A *destination* is the directory or bucket that has the backups and archives.
 //!
 //! It does not restore. A restore is an import of the pages that `file` reads.
 //!

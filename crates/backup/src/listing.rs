@@ -1,5 +1,6 @@
-//! An *archive* is a directory of backups. It has one directory for each database, with files such
-//! as `shop/2026-12-17T130400Z-v123456.db.zst`: the time in UTC, and the database's version.
+//! The backups at a destination, which this file calls `archive`. It has one directory for each
+//! database, with files such as `shop/2026-12-17T130400Z-v123456.db.zst`: the time in UTC, and the
+//! database's version.
 //!
 //! *Invariant*: only files with such names are listed or removed. The backup that was just made is
 //! never removed, even if a wrong clock makes it look old.
@@ -102,7 +103,8 @@ pub async fn is_unchanged(found: &Found, header: &Header, to: &Recipients) -> Re
     Ok(has_same_keys && super::is_sound(file).await?)
 }
 
-/// Adds a backup. Returns the new file and its size. The header records which of `earlier` are of other clusters, and its time may move forward by some seconds.
+/// Adds a backup. Returns the new file and its size. The header records which of `earlier` are of
+/// other clusters, and its time may move forward by some seconds.
 pub fn add_after<'a>(
     archive: &'a Place,
     earlier: &'a [Found],

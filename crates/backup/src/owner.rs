@@ -58,7 +58,9 @@ impl Header {
     /// Returns the time of the newest unnamed backup that is not of this backup's cluster. No older
     /// unnamed backup is of that cluster either. `earlier` has the oldest backup first.
     pub(super) fn find_foreign(&self, earlier: &[&Header]) -> Option<String> {
-        // A verdict is kept, because the version of this database will overtake any other.
+        // What an earlier header has recorded still holds. It cannot be found again later, because
+        // the growing version of this database makes any unnamed backup look like an earlier state
+        // of it.
         let own = earlier.iter().copied().filter(|it| it.cluster == self.cluster).chain([self]);
         let noted = own.filter_map(|it| it.foreign_until.clone()).max();
 

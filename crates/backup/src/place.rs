@@ -71,7 +71,7 @@ pub(super) struct Entry {
     pub(super) name: String,
     /// Size of a file. `None` for a directory.
     pub(super) bytes: Option<u64>,
-    /// Time at which a file was written, by the clock of its place.
+    /// Time at which a file was written, by the clock of its disk or store.
     pub(super) modified: Option<SystemTime>,
 }
 
@@ -152,7 +152,7 @@ impl Place {
         }
     }
 
-    /// Returns the directory that has this place.
+    /// Returns the directory above this path.
     pub(super) fn parent(&self) -> Option<Place> {
         Some(match self.clone() {
             Place::Local { path, .. } => Place::local(std::path::absolute(path).ok()?.parent()?),
@@ -162,7 +162,7 @@ impl Place {
         })
     }
 
-    /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this place.
+    /// Waits for `call` at most [`limits::BACKUP_STALL_MAX`]. An error names this path.
     async fn within<T, E: Into<anyhow::Error>>(
         &self,
         call: impl Future<Output = Result<T, E>>,
@@ -446,7 +446,7 @@ fn list_directory(path: &Path) -> io::Result<Vec<Entry>> {
             // The file was removed meanwhile.
             Err(error) if error.kind() == io::ErrorKind::NotFound && !entry.path().is_symlink() => {
             }
-            // One that cannot be reached counts as empty, so that no older file takes its place.
+            // One that cannot be reached counts as empty, so that no older file is used instead.
             Err(_) => found.push(Entry { name, bytes: Some(0), modified: None }),
         }
     }

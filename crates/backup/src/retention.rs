@@ -32,13 +32,14 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// Also gives up each backup whose successor is older than `since`. If unchanged databases get
-    /// no backups, the count alone would keep deleted rows many times as long. `newest` must be later
-    /// than `since`.
+    /// Lowers `keep`, so that a backup is removed if the next one is also older than `since`. If
+    /// unchanged databases get no backups, the count alone would keep deleted rows many times as
+    /// long. `newest` must be later than `since`.
     pub fn since(self, since: SystemTime, newest: &Header, earlier: &[Found]) -> Retention {
         let own = earlier.iter().filter(|it| it.header.as_ref().is_ok_and(|it| newest.owns(it)));
         let later = own.filter(|it| it.backup.taken >= since).count() as u64;
-        // Those stay with `newest`, and with the last one before `since`, which has that moment.
+        // Two more stay: `newest`, and the last one before `since`, which has the state of that
+        // time.
         Retention { keep: self.keep.min(later + 2), ..self }
     }
 
@@ -51,7 +52,12 @@ impl Retention {
 
     async fn remove_surplus(self, newest: &Header, earlier: Vec<Found>) -> Result<usize> {
         let predecessors = predecessors(newest, &earlier);
-        let (mut own, mut foreign, mut unread) = (Vec::new(), 0, None);
+
+        // Only these may be removed. Any other may be the last backup of another cluster or
+        // schedule.
+        let mut own = Vec::new();
+        let mut foreign = 0;
+        let mut unread = None;
         for Found { backup, header } in earlier {
             match header {
                 // The new backup is from a member that is behind, or from a copy of the cluster.
@@ -63,6 +69,8 @@ impl Retention {
                 _ => foreign += 1,
             }
         }
+
+        // The new backup is one of those to keep.
         let wanted = usize::try_from(self.keep.saturating_sub(1)).unwrap_or(usize::MAX);
         let checked = match own.len().saturating_sub(wanted) {
             surplus if surplus > 0 && newest.bytes() <= CHECKED_BYTES_MAX => {
@@ -70,14 +78,21 @@ impl Retention {
             }
             surplus => surplus,
         };
-        let (mut kept, mut removed) = (0, Vec::new());
+
+        // From the newest back. A damaged backup must not push out a sound one, so it takes no
+        // room. Only the newest are read, to save traffic.
+        let mut kept = 0;
+        let mut removed = Vec::new();
         while let Some(file) = own.pop() {
-            if kept < wanted && (kept >= checked || is_sound(&file).await?) {
+            let has_room = kept < wanted;
+            let is_trusted = kept >= checked;
+            if has_room && (is_trusted || is_sound(&file).await?) {
                 kept += 1;
             } else {
                 removed.push(file);
             }
         }
+
         // The oldest goes first, because a store may lock young files.
         while let Some(file) = removed.pop() {
             file.remove().await?;

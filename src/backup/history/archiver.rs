@@ -348,7 +348,7 @@ impl Archiver {
     }
 
     /// If the database has new commits, waits for the end of its interval, and then for its turn
-    /// among the tenants of its set.
+    /// among the tenants of its database set.
     async fn wait_for_turn(&self, open: &OpenRun, written_at: Option<Duration>) {
         let Upkeep { member, archive, state, storage, .. } = &self.upkeep;
         let store = member.catalog().by_id(archive.id);

@@ -2,7 +2,7 @@
 //!
 //! A commit is a delta. A small delta shares an entry with others, and a large one comes in parts,
 //! one to an entry. A delta has no time of its own: it gets that of the last *stamp*, an entry in
-//! which the leader notes its clock.
+//! which the leader records its clock.
 //!
 //! *Invariant*: it takes the deltas that the state machine has applied, by the same rules. The log
 //! also has refused deltas, and parts that never became a commit.
@@ -37,7 +37,7 @@ pub(super) struct Moment {
 }
 
 impl Moment {
-    /// Takes a snapshot of the database `id`, together with the place of that snapshot in the log.
+    /// Takes a snapshot of the database `id`, together with its position in the log.
     pub(super) async fn now(member: &Arc<Member>, id: DatabaseId) -> Result<Moment> {
         let executor = member.env().executor;
         let member = member.clone();
@@ -199,7 +199,7 @@ impl Cursor {
         Cursor { stamp: Some(stamp), ..Cursor::new(database, end.index) }
     }
 
-    /// Notes that the archive has all commits so far, whatever was skipped.
+    /// Records that the archive has all commits so far, whatever was skipped.
     pub(super) fn note_complete(&mut self) {
         self.has_skipped = false;
         self.may_lack_commits = false;
@@ -337,7 +337,7 @@ impl Cursor {
         Ok(())
     }
 
-    /// Notes a part of a large delta. Forgets the delta if it cannot become the next commit.
+    /// Records a part of a large delta. Forgets the delta if it cannot become the next commit.
     fn take_part(&mut self, part: &Part<'_>, index: u64, batch: &Batch) -> Result<()> {
         if part.number == 0 {
             let header = DeltaHeader::decode(&mut Reader::new(part.bytes))?;

@@ -46,7 +46,8 @@ pub(crate) async fn read(
     let destinations = BTreeSet::from_iter(archives.into_iter().map(|it| it.destination));
     let replay = move || async move {
         let scratch = (&Identities::default(), &*directory);
-        let (mut subjects, mut is_complete) = (Vec::new(), false);
+        let mut subjects = Vec::new();
+        let mut is_complete = false;
         for destination in destinations {
             let survey = Survey::read(&Place::parse(&destination).await?, None).await?;
             is_complete |=

@@ -1,8 +1,10 @@
-//! On the leader: keeps the cluster's facts in each place of its archives. They tell a restore the
-//! cluster's name, which databases it had, which are archived there, and who has led it.
+//! On the leader: keeps the cluster's manifest at each destination of its archives. It tells a
+//! restore the cluster's name, which databases it had, which are archived there, and who has led
+//! it.
 //!
-//! *Invariant*: the file is written only when a fact has changed, or a quarter of the shortest kept
-//! time has passed. So a bucket that removes files by their age spares it, and idleness costs little.
+//! *Invariant*: the file is written only when its content has changed, or a quarter of the shortest
+//! kept time has passed. So a bucket that removes files by their age spares it, and idleness costs
+//! little.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,7 +41,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// An archive with this lag counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
-/// Longest wait for a change to reach the places, and the pause between two looks.
+/// Longest wait for a change to reach the places, and the pause between two checks.
 const WRITING_MAX: Duration = Duration::from_secs(3);
 const WRITING_LOOK: Duration = Duration::from_millis(50);
 
@@ -91,7 +93,7 @@ struct Term {
 pub(super) struct Keeper(Option<Term>);
 
 impl Keeper {
-    /// Notes the changes since the last call. It does not wait for any place. `term` is that in
+    /// Records the changes since the last call. It does not wait for any place. `term` is that in
     /// which this member leads.
     pub(super) async fn follow(
         &mut self,
@@ -226,8 +228,8 @@ impl Term {
     /// Gives the facts to the task of each place.
     async fn publish(&mut self, member: &Member, all: &[Archive]) {
         let states = member.archiving().states.lock().clone();
-        // The index is read last, so it covers all that the facts say. A member that has applied
-        // entries of its successor must not claim them.
+        // The index is read last, so it covers all that the manifest says. A member that has
+        // applied entries of its successor must not claim them.
         let applied = member.core().applied_index().unwrap_or(0);
         if self.facts.next_index != applied + 1 {
             match read_entry(member, applied).await {
@@ -284,7 +286,7 @@ impl Wanted {
         }
     }
 
-    /// Notes the version that a restore must find in an archive. A sound archive lacks its last
+    /// Records the version that a restore must find in an archive. A sound archive lacks its last
     /// interval, which must not stop a restore. But one that is stuck must not pass for current.
     fn add_state(&mut self, member: &Member, archive: &Archive, state: &ArchiveState) {
         let mut version = state.version;
@@ -380,7 +382,7 @@ async fn keep_written(
     }
 }
 
-/// Returns the facts of the other copies of the cluster.
+/// Returns the manifests of the other copies of the cluster.
 async fn write(destination: &str, place: &OnceCell<Place>, facts: Facts) -> Result<Vec<Facts>> {
     let place = place.get_or_try_init(|| Place::parse(destination)).await?;
     // Nothing may go into a mount point without its storage.
@@ -388,8 +390,8 @@ async fn write(destination: &str, place: &OnceCell<Place>, facts: Facts) -> Resu
     facts.publish(place).await
 }
 
-/// Waits briefly until this leader's facts in each place of `archives` satisfy `is_done`, which
-/// also gets the destination. Returns the destinations where they do not.
+/// Waits briefly until this leader's manifest at each destination of `archives` satisfies
+/// `is_done`, which also gets the destination. Returns the destinations where they do not.
 pub(super) async fn wait_until_written(
     member: &Member,
     archives: &[Archive],
@@ -428,13 +430,13 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
     }
     naming::set_name(member, name).await?;
 
-    // A place that fails gets the name later, and is a concern until then.
+    // A place that fails gets the name later, and raises an alarm until then.
     let all = archives::list(member).await?;
     wait_until_written(member, &all, |_, facts| facts.name.as_deref() == Some(name)).await;
     Ok(())
 }
 
-/// On the leader: notes the clusters that this one was restored from.
+/// On the leader: records the clusters that this one was restored from.
 pub(crate) async fn note_predecessors(
     member: &Arc<Member>,
     all: &[Predecessor],

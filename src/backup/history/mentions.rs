@@ -1,8 +1,8 @@
-//! On the leader: reads the log once for all archives, and notes which entries mention which
+//! On the leader: reads the log once for all archives, and indexes which entries mention which
 //! database. Otherwise each of a thousand tenants would read the commits of all the others.
 //!
 //! *Invariant*: a cursor finds the same commits and times in the entries that are selected here as
-//! in all entries. It reads a part of the log that is not noted by itself.
+//! in all entries. Where the index does not cover the log, the cursor reads all entries.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -70,7 +70,7 @@ struct Noted {
     /// The number of all these indexes: now, and after the last sweep.
     count: usize,
     swept_count: usize,
-    /// Earlier entries are not noted again, because there was no room for them.
+    /// Earlier entries are not indexed again, because there was no room for them.
     forgotten_before: u64,
 }
 
@@ -80,7 +80,7 @@ impl Noted {
         *self = Noted { range: index..index, forgotten_before, ..Noted::default() };
     }
 
-    /// Notes the entry at the end of the range.
+    /// Indexes the entry at the end of the range.
     fn add(&mut self, entry: &Entry) -> Result<()> {
         let index = entry.id.index;
         debug_assert_eq!(index, self.range.end, "no entry is left out");

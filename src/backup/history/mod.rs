@@ -2,7 +2,7 @@
 //!
 //! An archive has backups of one database, and *segments* with the commits between them. A *run* is
 //! what one leader writes without a break. A *line* is a run with the runs that it continues: one
-//! unbroken history. The *destination* is the directory or bucket, which messages call a place.
+//! unbroken history. The *destination* is the directory or bucket.
 //!
 //! # The path of one commit
 //!
@@ -12,7 +12,7 @@
 //!    `watch.rs` has started an archiver for the database, and wakes it if it was idle.
 //! 2. **Round.** Once a second, `catch_up` in `archiver.rs` brings the archive up to the database.
 //!    It waits longer for an interval that the operator has chosen, or if `pace.rs` makes many
-//!    busy tenants of a set take turns.
+//!    busy tenants of a database set take turns.
 //! 3. **Cursor.** `cursor.rs` finds the database's deltas in the log, and gives each its time.
 //!    `mentions.rs` tells it in which entries to look, and `entries.rs` reads them.
 //! 4. **Batch.** `history/segment.rs` collects them in memory. It also has the bytes of a segment.
@@ -24,26 +24,31 @@
 //! 7. **Merge.** `history/writer.rs` replaces 16 small segments by one.
 //! 8. **Restore.** The command begins in `backup/restore.rs` of the crate `quire-cli`.
 //!    `history/directory.rs` joins the names of the files to lines, and
-//!    `history/choice.rs` finds the version that an operator means. `history/rebuild.rs` applies
-//!    the segments to a backup, and checks the digest. The result is imported like any SQLite file.
+//!    `history/choosing/choice.rs` finds the version that an operator means. `history/rebuild.rs`
+//!    applies the segments to a backup, and checks the digest. The result is imported like any
+//!    SQLite file.
 //! 9. **Expiry.** `upkeep.rs` adds newer backups, and removes the files that no restore within the
 //!    kept time needs.
 //!
-//! # The other files
+//! # The files
+//!
+//! Each uses only those above it.
 //!
 //! | file | content |
 //! |---|---|
-//! | `storage` | what the archives at one destination share |
-//! | `facts` | writes the cluster's name and its list of databases to each destination |
+//! | `entries`, `mentions`, `cursor` | read the log |
+//! | `pace`, `storage` | what the archives at one destination share |
 //! | `tenure` | the token that tells this leader's files from those of a copy of the cluster |
 //! | `origin` | finds out whether a client, an import, a copy or a restore has made a database |
+//! | `facts` | writes the cluster's name and its list of databases to each destination |
 //! | `status` | lag, gaps, forks and errors, for operators |
 //! | `waiting` | how a request waits for an archiver |
+//! | `upkeep`, `archiver`, `watch` | the tasks that write the archives |
 //! | `finish` | writes the last commits when the leader stops |
 //! | `settings` | turns archives and encryption on and off |
-//! | `commits`, `rows` | list the archived commits, and the rows that each has changed |
-//! | `erasures` | reads the erased subjects at the end of an archive, for an upload |
 //! | `requests` | what else an operator asks for |
+//! | `rows`, `commits` | list the archived commits, and the rows that each has changed |
+//! | `erasures` | reads the erased subjects at the end of an archive, for an upload |
 //!
 //! *Invariant*: no write waits for an archive. An archive that lacks commits says so.
 

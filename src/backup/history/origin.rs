@@ -21,7 +21,7 @@ impl Provenance {
         Ok(Provenance::from_record(member, id, noted).await)
     }
 
-    /// `noted` is the database's row in the cluster's records.
+    /// `record` is the database's row in the cluster's records.
     pub(super) async fn from_record(
         member: &Member,
         id: DatabaseId,

@@ -1,5 +1,6 @@
-//! On the leader: the tenants of a set take turns to write their segments. A bucket charges for
-//! each request, and a thousand busy tenants would else make a thousand files a second.
+//! On the leader: the tenants of a database set, such as `t_*`, take turns to write their segments.
+//! A bucket charges for each request, and a thousand busy tenants would else make a thousand files
+//! a second.
 //!
 //! *Invariant*: no commit waits longer than [`WAIT_MAX`] for its turn. No request waits for one.
 

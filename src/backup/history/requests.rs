@@ -22,7 +22,7 @@ use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet};
 use quire_cli::api::answers::{ArchiveStatus, Flushed};
 
-/// Longest time for which a drop waits for a look at the archive's files.
+/// Longest time for which a drop waits for a check of the archive's files.
 const CHECK_MAX: Duration = Duration::from_secs(2);
 
 /// Longest time for which the leader replays an archive for one request.
@@ -51,7 +51,8 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
     all.retain(|it| it.id == id);
 
     for archive in &all {
-        // A look judges the files up to the archive's version, so that must be the present one.
+        // An inspection judges the files up to the archive's version, so that must be the present
+        // one.
         flush_all(member, std::slice::from_ref(archive)).await?;
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_backup);
@@ -76,7 +77,7 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
     Ok(())
 }
 
-/// Like [`flush`], for the archives of a set, and those of the users and settings.
+/// Like [`flush`], for the archives of a database set, and those of the users and settings.
 pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result<Flushed, Failure> {
     let mut all = listed(member).await?;
     all.retain(|it| it.is_system() || set.contains(&it.database));
@@ -97,7 +98,8 @@ pub(crate) async fn wait_for_backup(
 
     let mut error = None;
     let begun = async {
-        // The files may have gone since the last look, and now is the last chance for a backup.
+        // The files may have gone since the last inspection, and now is the last chance for a
+        // backup.
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_check);
         let is_over = |state: &ArchiveState| state.checks_done >= asked || state.error.is_some();
@@ -217,7 +219,7 @@ pub(super) async fn lines_of(archive: &Archive, cluster: &str) -> anyhow::Result
 }
 
 /// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
-/// directories of the newest ones, as the destination's facts list them.
+/// directories of the newest ones, as the destination's manifest lists them.
 async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<Place> {
     const FORGOTTEN_MAX: usize = 100;
     let Some(Archive { destination, database, .. }) = named.last() else { return Vec::new() };

@@ -135,7 +135,7 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
         exactly("new"),
     );
 
-    // `before` and `after` are the places of the two versions among the columns of the query.
+    // `before` and `after` are the positions of the two versions among the columns of the query.
     let mut rows = Vec::new();
     let shadow = "SELECT 1 FROM pragma_table_list(?) WHERE schema = 'main' AND type = 'shadow'";
     let is_shadow = connection.prepare(shadow)?.exists([name])?;

@@ -27,7 +27,7 @@ const KEEP_DEFAULT_MS: u64 = 30 * 86_400_000;
 /// The time between two segments, in seconds. The log must hold the commits meanwhile.
 const EVERY: std::ops::RangeInclusive<u64> = 1..=3600;
 
-/// What an operator asks for.
+/// What an operator asks of `quire archive on`.
 pub(crate) struct Wish {
     pub destination: String,
     /// Without it, an archive that is on keeps its time.
@@ -49,7 +49,7 @@ fn unchanged(kept_ms: u64) -> ArchiveChange {
     ArchiveChange { warning: None, kept_seconds: Some(kept_ms.div_ceil(1000)) }
 }
 
-/// A wish that is valid.
+/// A [`Wish`] that is valid.
 struct Setting {
     /// In the spelling that the cluster knows already, if it does.
     destination: String,
@@ -80,8 +80,8 @@ impl Setting {
         Target { destination: self.destination.clone(), keep_ms }
     }
 
-    /// Returns the times that the archives at the destination kept last, by database. Without a
-    /// typed time, one that is turned on again must keep no less.
+    /// Returns the times that the archives at the destination kept last, by database. Without
+    /// `--keep`, one that is turned on again must keep no less.
     async fn earlier_times(&self, member: &Member) -> Result<BTreeMap<DatabaseId, u64>, Failure> {
         if self.keep_ms.is_some() {
             return Ok(BTreeMap::new());
@@ -193,7 +193,8 @@ impl Setting {
             return Ok(Some(Edit::BeginAgain { destination: self.destination.clone() }));
         }
 
-        // The operator is told next that these have a backup, and their last look may be an hour old.
+        // The operator is told next that these have a backup, and their last inspection may be an
+        // hour old.
         archives.retain(|it| it.destination == self.destination);
         check_all(member, &archives).await?;
         Ok(None)
@@ -237,6 +238,7 @@ pub(crate) async fn turn_on(
     let needed = all.iter().filter(|it| it.id == id || it.is_system()).collect();
     let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
+    // Without `--keep`, it keeps as much as a rule for this destination, and no less than before.
     let rules = archives::rules(member).await?;
     let mut targets = rules.target_of(name.as_str()).into_iter().chain(rules.targets());
     let of_rule = targets.find(|it| it.destination == setting.destination);

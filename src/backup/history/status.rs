@@ -9,10 +9,10 @@ use quire_backup::history::show_time;
 use quire_base::{DatabaseId, millis};
 use quire_cli::api::answers::ArchiveStatus;
 
-/// Lag at which an archive is a concern. The wait for its interval or its turn is extra.
+/// Lag at which an archive raises an alarm. The wait for its interval or its turn is extra.
 const LAG_MAX: Duration = Duration::from_secs(10);
 
-/// Time for which a gap is a concern.
+/// Time for which a gap raises an alarm.
 const GAP_TOLD_FOR: Duration = Duration::from_secs(24 * 3600);
 
 /// What is wrong with an archive.
@@ -63,7 +63,8 @@ fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trou
 }
 
 fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> ArchiveStatus {
-    // A run carries the mark of its gap for as long as its leader leads.
+    // The names of a run's files show its gap for as long as its leader leads, so old gaps are
+    // hidden.
     let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
     ArchiveStatus {
         id,
@@ -94,8 +95,8 @@ pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
     (status.lag_seconds - chosen.as_secs_f64()).max(0.0)
 }
 
-/// Says so if two copies of the cluster have written to an archive within the kept time. The facts
-/// show that at their next write, and the files of a database at its next look.
+/// Says so if two copies of the cluster have written to an archive within the kept time. That is
+/// found at the next write of the manifest, or at the next inspection of an archive.
 pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
     let now = member.env().clock.unix();
     let mut names = Vec::new();
@@ -118,7 +119,7 @@ pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
     ))
 }
 
-/// Any user may read a concern, so it has neither the destination nor the error.
+/// Any user may read an alarm, so it has neither the destination nor the error.
 pub(super) fn concern(member: &Member, facts: &Keeper) -> Option<String> {
     let failure = "the list of databases cannot be archived: see the leader's log";
     let trouble = worst_trouble(member).or_else(|| facts.is_failing().then(|| failure.to_owned()));

@@ -22,7 +22,8 @@ const BACKUPS_MAX: usize = 4;
 /// Time between two attempts of the archives that fail, whatever their number.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// Time for which a file that was found in a bucket vouches for the last files of all its archives.
+/// After one archiver has found its last file in a bucket, the others skip that check for this
+/// time.
 const VOUCHED_FOR: Duration = Duration::from_secs(2);
 
 pub(super) struct Storage {

@@ -1,11 +1,11 @@
 //! On the leader: checks one archive, renews its files, and removes those that have expired. An
 //! idle database needs that too, because a bucket may remove files by their age.
 //!
-//! One round of this work is a *look*. The upkeep writes backups itself. For a segment, or to learn
-//! if files are lost, it asks the archiver through their shared [`ArchiveState`].
+//! One round of this work is an *inspection*. The upkeep writes backups itself. For a segment, or
+//! to learn if files are lost, it asks the archiver through their shared [`ArchiveState`].
 //!
-//! *Invariant*: no restore within the kept time needs a file that is older than twice that time. A
-//! look at an idle archive is one listing.
+//! *Invariant*: no restore within the kept time needs a file that is older than twice that time. An
+//! inspection of an idle archive is one listing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,8 +31,8 @@ use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, millis};
 use quire_store::pages::Snapshot;
 
-/// Time between two looks: the shortest, after an error, while the database changes, and while it
-/// is idle. None is longer than a quarter of the kept time.
+/// Time between two inspections: the shortest, after an error, while the database changes, and
+/// while it is idle. None is longer than a quarter of the kept time.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 const PAUSE_WHILE_BUSY: Duration = Duration::from_secs(600);
@@ -50,7 +50,7 @@ const FILES_PER_REQUEST: usize = 1000;
 const REPLAY_MIN: u64 = 4 << 20;
 const REPLAY_PER_PAGE: u64 = 16;
 
-/// Returns the time between two looks at an idle archive.
+/// Returns the time between two inspections of an idle archive.
 fn idle_pause(keep: Duration, files: usize) -> Duration {
     let requests = u32::try_from(files / FILES_PER_REQUEST + 1).unwrap_or(u32::MAX);
     PAUSE_WHILE_IDLE.saturating_mul(requests).min(keep / 4)
@@ -126,7 +126,7 @@ impl Upkeep {
         Ok(file)
     }
 
-    /// Looks at the archive at the start of `run`, and then from time to time. Never returns.
+    /// Inspects the archive at the start of `run`, and then from time to time. Never returns.
     pub(super) async fn keep_up(&self, run: &Run) {
         let keep = Duration::from_millis(self.archive.keep_ms);
         let mut mark_renewed_at = None;
@@ -163,7 +163,7 @@ impl Upkeep {
                 continue;
             }
 
-            // A database that has changed gets its look now. An idle one must cause few requests.
+            // A database that has changed is inspected now. An idle one must cause few requests.
             let is_due = |state: &ArchiveState| is_urgent(state) || state.version != seen_version;
             let idle_deadline = deadline(idle_pause(keep, file_count));
             let _ = timeout_at(idle_deadline, self.wait_until(is_due)).await;
@@ -237,7 +237,7 @@ impl Upkeep {
         let replaces_backup = is_asked || !(is_checked || condition.is_backup_for(&keys).await?);
         let replaces_segment = is_asked || !(is_checked || condition.is_segment_for(&keys).await?);
 
-        // Even an idle archive renews its files within the kept time. The next look may be a
+        // Even an idle archive renews its files within the kept time. The next inspection may be a
         // quarter of that time away.
         let busy_age_max = self.archive.keep_ms / 4;
         let idle_age_max = self.archive.keep_ms / 4 * 3;
@@ -342,7 +342,8 @@ impl Upkeep {
         Ok(settings.edit(vec![Edit::remove(&self.archive)]).await?)
     }
 
-    /// Notes in the cluster that the archive should have files, so that a later leader misses them.
+    /// Records in the cluster that the archive should have files, so that a later leader misses
+    /// them.
     pub(super) async fn note_start(&self) -> Result<()> {
         let cluster = self.cluster()?;
         if !archives::has_started(&self.member, &self.archive, &cluster).await?

@@ -14,7 +14,7 @@ use quire_base::DatabaseName;
 /// Longest wait for an archiver.
 const WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// Pause between two looks at the archivers.
+/// Pause between two polls of the archivers.
 pub(super) const LOOK: Duration = Duration::from_millis(20);
 
 pub(super) type State = Arc<watch::Sender<ArchiveState>>;
@@ -46,7 +46,7 @@ pub(super) async fn named(
     if all.is_empty() {
         refuse(format!(
             "{name} has no archive now: see `quire archive on`. `quire history` and `restore` read \
-             an earlier one if you name the place"
+             an earlier one if you give the directory or bucket"
         ))
     } else {
         Ok(all)

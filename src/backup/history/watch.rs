@@ -52,7 +52,8 @@ impl Running {
     fn start(upkeep: Upkeep) -> Running {
         let tenure = upkeep.tenure;
         let Archive { keep_ms, since, .. } = upkeep.archive;
-        let (storage, mentions) = (upkeep.storage.clone(), upkeep.mentions.clone());
+        let storage = upkeep.storage.clone();
+        let mentions = upkeep.mentions.clone();
 
         let (task, handle) = Archiver { upkeep }.run().remote_handle();
         tokio::spawn(task);
@@ -114,7 +115,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
             }
         }
 
-        // A drop waits for its archiver, so the facts miss no archived database.
+        // A drop waits for its archiver, so the manifest misses no archived database.
         facts.follow(&member, &all, term).await;
         if has_changed {
             run_archivers(&member, &mut running, &all, &common, facts.tenure());
@@ -250,7 +251,7 @@ fn end_waits(member: &Member, archives: &[(DatabaseId, State)]) {
     }
 }
 
-/// Wakes the parked archivers of databases that have changed. For the other parked ones, it notes
+/// Wakes the parked archivers of databases that have changed. For the other parked ones, it records
 /// that the log has nothing for them.
 fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
     // This guard stops the state machine. Otherwise a commit could come before `end` unnoticed.
@@ -264,7 +265,8 @@ fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
         state.send_if_modified(|state| {
             let Some(parked) = &mut state.parked else { return false };
             if parked.has_changed {
-                // It is woken already, and needs the log from its last quiet moment on.
+                // It is woken already, and needs the log from when its database was last seen
+                // unchanged.
                 return false;
             }
             if has_changed(member, *id, parked) {
@@ -289,13 +291,13 @@ fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
         || store.name().as_str() != parked.database
 }
 
-/// Answers [`Question::Archive`] with the first index that the archives need, and their concern.
+/// Answers [`Question::Archive`] with the first index that the archives need, and their alarm.
 pub(crate) fn answer(member: &Member) -> Bytes {
     let concern = member.concerns().text(Concern::Archive).unwrap_or_default();
     [&member.archiving().needs().to_le_bytes(), concern.as_bytes()].concat().into()
 }
 
-/// On a follower: holds as much of the log as the leader does, and repeats the leader's concern.
+/// On a follower: holds as much of the log as the leader does, and repeats the leader's alarm.
 /// Without an answer, both stay as they are.
 async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };

@@ -1,4 +1,4 @@
-//! What the leader finds when it looks at the files of its own run, and at the place around them.
+//! What the leader finds when it inspects the files of its own run.
 //!
 //! *Invariant*: a [`Condition`] comes from one listing, and reads no file.
 

@@ -1,6 +1,6 @@
 //! The files of one database, and the lines that they form.
 //!
-//! There is no manifest. The name of each file has its run, its versions, and the run before it. So
+//! No file lists them. The name of each file has its run, its versions, and the run before it. So
 //! a listing gives the runs, and [`Directory::line`] follows them back from the newest one.
 //!
 //! *Invariant*: a line has one history. The newest backup before the kept time stays, with all
@@ -124,7 +124,7 @@ impl Directory {
         self.runs.retain(|run, _| is_kept(*run));
     }
 
-    /// Finds the runs that end a line. It reads a file only where the names leave a doubt.
+    /// Finds the runs that end a line. It reads a file only where the names are ambiguous.
     pub(super) async fn find_lines(&mut self) -> Result<()> {
         for (run, files) in &self.runs {
             if let Some(tip) = forks::last_segment(files).await? {
@@ -177,14 +177,14 @@ impl Directory {
 
     /// Returns the run that `run` continues.
     ///
-    /// If that run has no file left, the one before it takes its place in two cases. Either their
-    /// versions meet, and nothing is missing. Or there is no backup from `run` on, so a restore
-    /// must start earlier. Then the line has a hole.
+    /// If that run has no file left, the one before it counts as the parent in two cases. Either
+    /// their versions meet, and nothing is missing. Or there is no backup from `run` on, so a
+    /// restore must start earlier. Then the line has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
         let Link::Continues(named) = files.first()?.name.link else { return None };
 
-        // A parent is always an earlier run, whatever a name says. So no line has a circle.
+        // A parent is always an earlier run, whatever a name says. So no line has a cycle.
         let latest_possible = named.min(run.checked_sub(1)?);
         let (&found, found_files) = self.runs.range(..=latest_possible).next_back()?;
         if found == named {
@@ -220,13 +220,13 @@ impl Directory {
         lines
     }
 
-    /// Returns the start of the line that has taken the place of `line`, if `later` has one.
+    /// Returns the start of the line that has replaced `line`, if `later` has one.
     fn replacement(&self, line: &Line, later: &[Line]) -> Option<Link> {
         let run = line.run();
         // Versions only grow. A line that begins lower is that of a copy of the cluster.
         let mut possible = later.iter().filter(|it| it.first_version() >= line.last_version());
         if line.tip.is_none() {
-            // A leader made a backup, and lost its office before the first segment.
+            // A leader made a backup, and lost its leadership before the first segment.
             return possible.next().map(|it| it.link);
         }
 
@@ -379,6 +379,7 @@ impl Directory {
                 if stamped.is_ok() { listed.clock_ms } else { listed.newest_file_ms };
             let now_ms = destination_ms.unwrap_or(0).min(now_ms);
 
+            // No restore to a time that is still kept needs these files.
             for file in listed.expired(now_ms.saturating_sub(keep_ms)) {
                 file.place.remove().await?;
             }

@@ -1,6 +1,9 @@
-//! What a restore must know of a cluster, beyond the files of its archives: its name, the databases
-//! that it had, and the clusters that it was recovered from. Each leader writes a file of its own,
-//! which needs no private key.
+//! The *manifest* has what a restore must know of a cluster, beyond the files of its archives: its
+//! name, the databases that it had, and the clusters that it was recovered from. Each leader writes
+//! a file of its own, which needs no private key.
+//!
+//! A leader is known by a random *token*. That tells it from the leaders of a *copy*: a second
+//! cluster with the same id, which was started from copies of the data directories.
 //!
 //! *Invariant*: a database's time in the list is never shorter than its real one. So a restore may
 //! name too many missing databases, but not too few.
@@ -42,7 +45,7 @@ pub struct Facts {
     pub recovered_from: Vec<Ancestor>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restored_from: Vec<Predecessor>,
-    /// The cluster's last leaders. The last one has written these facts.
+    /// The cluster's last leaders. The last one has written this manifest.
     pub leaders: Vec<Leader>,
     pub written_ms: u64,
     /// The index after the last log entry that this leader had applied.
@@ -153,7 +156,7 @@ impl Facts {
         self.databases.get(at)
     }
 
-    /// Returns the token of the leader that wrote these facts.
+    /// Returns the token of the leader that wrote this manifest.
     pub fn token(&self) -> u64 {
         self.leaders.last().map_or(0, |it| it.token)
     }
@@ -166,14 +169,14 @@ impl Facts {
         self.leaders.iter().skip_while(|it| it.token != token).nth(1)
     }
 
-    /// True when these facts are of a later leader that has in its log all that `earlier` knew.
+    /// True when this manifest is of a later leader that has in its log all that `earlier` knew.
     pub(crate) fn succeeds(&self, earlier: &Facts) -> bool {
         let next = self.leader_after(earlier.token());
         next.is_some_and(|next| earlier.next_index <= next.first_index)
     }
 
-    /// True when these facts are of another copy than the one that `token` leads now.
-    /// `all` are the facts of the cluster in one place.
+    /// True when this manifest is of another copy than the one that `token` leads now.
+    /// `all` are the cluster's manifests at one destination.
     pub fn is_rival_of(&self, token: u64, all: &[Facts]) -> bool {
         self.token() != token && all.iter().all(|other| !other.succeeds(self))
     }
@@ -182,7 +185,7 @@ impl Facts {
         self.recovered_from.iter().any(|it| it.cluster == cluster)
     }
 
-    /// True when this cluster may have taken the place of the one that is called `name`. It has no
+    /// True when this cluster may have replaced the one that is called `name`. It has no
     /// name. And it began after `named` had ended, or later than `named` and with a restored copy
     /// of one of its databases.
     pub(super) fn may_stand_for(&self, name: &str, named: &Facts) -> bool {
@@ -199,8 +202,8 @@ impl Facts {
         since_ms(self) > named.written_ms || has_later_copy
     }
 
-    /// Makes the list of databases that of `present`. The others are noted as dropped. Returns the
-    /// ids that are new, in their order.
+    /// Updates the list to the databases that are `present`, and marks the others as dropped.
+    /// Returns the ids that are new, in their order.
     pub fn observe(
         &mut self,
         mut present: BTreeMap<DatabaseId, String>,
@@ -303,7 +306,7 @@ impl Facts {
         format!("{cluster}-{token:05x}{SUFFIX}")
     }
 
-    /// Returns the cluster and the token in the name of a file of facts.
+    /// Returns the cluster and the token in the name of a manifest's file.
     pub(super) fn parse_name(name: &str) -> Option<(&str, u64)> {
         let (cluster, token) = name.strip_suffix(SUFFIX)?.split_once('-')?;
         let token = u64::from_str_radix(token, 16).ok()?;
@@ -344,7 +347,7 @@ impl Facts {
         Ok(Some(facts))
     }
 
-    /// Returns the facts of the cluster's leaders, and the tokens of the damaged files.
+    /// Returns the manifests of the cluster's leaders, and the tokens of the damaged files.
     async fn read_with_damaged(archive: &Place, cluster: &str) -> Result<(Vec<Facts>, Vec<u64>)> {
         let root = root_of(archive);
         let mut all = Vec::new();
@@ -364,13 +367,14 @@ impl Facts {
         Ok((all, damaged))
     }
 
-    /// Returns the readable facts that the leaders of `cluster` have left in the place.
+    /// Returns the readable manifests that the leaders of `cluster` have left in the place.
     pub async fn read_all(archive: &Place, cluster: &str) -> Result<Vec<Facts>> {
         Ok(Facts::read_with_damaged(archive, cluster).await?.0)
     }
 
     /// Writes the facts, with the databases that the place knows from earlier leaders. Then it
-    /// removes the files of those leaders. Returns the facts of the other copies of the cluster.
+    /// removes the files of those leaders. Returns the manifests of the other copies of the
+    /// cluster.
     pub async fn publish(mut self, archive: &Place) -> Result<Vec<Facts>> {
         let (stored, mut damaged) = Facts::read_with_damaged(archive, &self.cluster).await?;
         if let Some(nearest) = self.nearest_in(&stored) {
@@ -379,6 +383,8 @@ impl Facts {
         let file = |token| root_of(archive).join(&Facts::file_name(&self.cluster, token));
         file(self.token()).put(serde_json::to_vec(&self)?).await?;
 
+        // The new file has all that those of earlier leaders had, so they can go. The files of
+        // other copies stay, because they show the fork.
         let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =
             stored.into_iter().partition(|it| self.succeeds(it));
         damaged.retain(|token| self.leader_after(*token).is_some());

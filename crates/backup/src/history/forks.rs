@@ -4,7 +4,8 @@
 //! writes other commits under the same versions. The heads of their files differ, and no private
 //! key is needed to read those.
 //!
-//! *Invariant*: in doubt, a run is a fork. A restore then asks, and no file of it expires.
+//! *Invariant*: a run that may be a fork counts as one. A restore then asks, and no file of it
+//! expires.
 
 use std::sync::Arc;
 

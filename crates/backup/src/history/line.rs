@@ -30,7 +30,7 @@ impl Piece {
     }
 }
 
-/// What has come after a cluster that has a successor.
+/// What has come after a lost cluster. Its *successor* was restored to replace it.
 pub(crate) struct Succession {
     /// The successor, and all that were restored or recovered from it in turn.
     pub clusters: BTreeSet<String>,
@@ -43,7 +43,7 @@ pub struct Line {
     /// `CLUSTER-ID`, and the run if the database has several lines.
     pub name: String,
     pub(super) directory: Place,
-    /// Start of the run that has taken the place of this line.
+    /// How the run began that has replaced this line.
     pub(super) replaced_by: Option<Link>,
     /// Ordered by their first version, and the longest first.
     pub(super) pieces: Vec<Piece>,
@@ -64,7 +64,7 @@ pub struct Line {
     pub(super) recovered_until: Option<u64>,
     /// If its cluster has come from a recovery: the start of its first segment.
     pub(super) begin: Option<Position>,
-    /// If a restored cluster has taken the place of its own.
+    /// Set if its cluster has a successor, which was restored to replace it.
     pub(super) succession: Option<Arc<Succession>>,
     /// In a survey of one name: the other clusters that had such a database, but have no line of it.
     pub(super) namesakes: Vec<Arc<Facts>>,
@@ -98,11 +98,12 @@ impl Line {
         self.facts.as_ref()?.database(self.id())
     }
 
-    /// True when its cluster has noted that the database is no longer archived at this place.
+    /// True when its cluster has recorded that the database is no longer archived at this place.
     pub fn is_off(&self) -> bool {
         self.known().is_some() && self.noted_version().is_none()
     }
 
+    /// Returns the version that the archive must have, according to the manifest.
     pub(super) fn noted_version(&self) -> Option<u64> {
         self.facts.as_ref()?.archived.get(&self.id()).copied()
     }

@@ -1,8 +1,9 @@
 //! The continuous archive of a database: backups, and *segments* with the commits between them.
 //! docs/format.md has the files, and docs/decisions/0065 the reasons.
 //!
-//! A *run* is what one leader has written without a break. A *line* is a run with the runs that it
-//! continues. A *span* is a range of versions of a line that can be restored.
+//! A *run* is what one leader has written without a break. A *timeline* is a run with the runs that
+//! it continues: one unbroken history, as in PostgreSQL. A *span* is a range of versions of a line
+//! that can be restored.
 //!
 //! Each file uses only those above it.
 //!

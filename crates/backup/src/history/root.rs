@@ -1,4 +1,5 @@
-//! The directory `_archive` of a destination, which has a directory for each database, and the mark.
+//! The directory `_archive` of a destination. It has a directory for each database, and the *mark*:
+//! a file whose absence shows that the storage is not mounted.
 
 use anyhow::{Result, ensure};
 

@@ -47,7 +47,8 @@ const IS_LAST: u8 = 2;
 pub struct Time {
     /// Milliseconds since 1970.
     pub ms: u64,
-    /// False for a commit without a stamp. `ms` is then the last known time before it.
+    /// False for a commit without a stamp, the log entry in which a leader records its clock. `ms`
+    /// is then the last known time before it.
     pub is_known: bool,
 }
 
@@ -164,7 +165,7 @@ impl Batch {
             && (header.parent.term, header.parent.sequence) == self.end.delta
     }
 
-    /// Notes that there was no further commit until this time.
+    /// Records that there was no further commit until this time.
     pub fn pass_time(&mut self, ms: u64) {
         // A small step back is the skew between two leaders. A large one means that a clock was
         // set, and a restore must see that the times are ambiguous.
@@ -184,7 +185,7 @@ impl Batch {
         put_record(&mut self.records, self.end.time, is_last, delta);
     }
 
-    /// Adds a delta without its record. `start` is its first part.
+    /// Moves the end past a delta, but adds no record. `start` is its first part.
     pub fn note(&mut self, header: &DeltaHeader, start: &[u8], time_ms: Option<u64>) {
         match time_ms {
             Some(ms) => self.pass_time(ms),

@@ -148,7 +148,7 @@ impl Writer {
         Box::pin(self.write(Kind::Last, &self.previous, batch, one_frame(batch), to))
     }
 
-    /// Adds a segment with the one large delta that `batch` has noted, which has `count` parts.
+    /// Adds a segment with the one large delta that `batch` ends with, which has `count` parts.
     pub fn append_parts<'a>(
         &'a mut self,
         batch: &'a Batch,

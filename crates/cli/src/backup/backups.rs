@@ -148,7 +148,8 @@ impl Selection {
             (true, Some(place), None) => Ok((None, place)),
             (false, Some(database), Some(place)) => Ok((Some(database), place)),
             _ => Err(CommandError::Usage(
-                "name a database or --all, and then the place of the backups".to_owned(),
+                "name a database or --all, and then the directory or bucket of the backups"
+                    .to_owned(),
             )),
         }
     }
@@ -195,7 +196,8 @@ fn time(at: SystemTime) -> Value {
 }
 
 async fn list(archive: &str, with_clusters: bool, mode: Mode) -> Result<()> {
-    let (archive, mut rows) = (Place::parse(archive).await?, Vec::new());
+    let archive = Place::parse(archive).await?;
+    let mut rows = Vec::new();
     let mut unread = None;
     for name in listing::databases(&archive).await? {
         let row = |backup: listing::Backup| -> Vec<Value> {

@@ -134,7 +134,8 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
         ArchiveCommand::Renew { database } => switch::renew(api, database).await,
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
         ArchiveCommand::Verify { database, place, all, verbose, identity } => {
-            const FIRST: &str = "write the name of a database first, or --all before a place";
+            const FIRST: &str =
+                "write the name of a database first, or --all before a directory or bucket";
             let (text, place) = match (database.as_deref(), all) {
                 (place, true) => ("*", place),
                 (text, false) => (text.unwrap_or_default(), place.as_deref()),
@@ -149,7 +150,7 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     }
 }
 
-/// Returns a place that an operator has typed, in the form in which a node has its destinations.
+/// Returns a destination that an operator has typed, in the form in which a node stores it.
 pub(super) fn absolute(place: &str) -> String {
     match std::path::absolute(place) {
         Ok(path) if !place.contains("://") => path.display().to_string(),

@@ -78,9 +78,10 @@ pub(super) async fn encrypt(api: &Api, keys: &[String], is_off: bool) -> Result<
         }
     }
     let keys = api.recipients().await?;
-    match keys.is_empty() {
-        true => say("schedules and archives are not encrypted"),
-        false => say(format_args!("backups and archives are encrypted for {}", keys.join(", "))),
+    if keys.is_empty() {
+        say("schedules and archives are not encrypted");
+    } else {
+        say(format_args!("backups and archives are encrypted for {}", keys.join(", ")));
     }
     Ok(())
 }

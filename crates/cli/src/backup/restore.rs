@@ -1,5 +1,5 @@
-//! `quire restore`: brings back one database, a set or a whole cluster, from backups or archives.
-//! Each of those takes the same three steps:
+//! `quire restore`: brings back one database, a database set or a whole cluster, from backups or
+//! archives. Each of those takes the same three steps:
 //!
 //! 1. **Survey.** `backups` or `archives` reads the place, and finds a version for each database
 //!    (`source`). `latest` chooses between them. `running` reads the cluster that gets them.
@@ -11,7 +11,7 @@
 //! their digest. A fault that an import would refuse gives a warning.
 //!
 //! *Invariant*: nothing changes before the plan is made. After that, no fault of one database keeps
-//! another away. An older version is never used in the place of a damaged one.
+//! another away. An older version is never used instead of a damaged one.
 
 mod apply;
 mod archives;
@@ -154,7 +154,9 @@ impl<'a> Request<'a> {
             return usage("--into, --file and --erasures are for one database, and not for a set");
         }
         let Ok((Some(text), place)) = args.which.split() else {
-            return usage("a set needs the place of its backups or its archive after it");
+            return usage(
+                "a set needs the directory or bucket of its backups or its archive after it",
+            );
         };
         match DatabaseSet::parse(text) {
             Ok(set) => {

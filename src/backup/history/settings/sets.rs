@@ -1,4 +1,5 @@
-//! On the leader: turns the archives of a set on and off. `--all` is the set of all databases.
+//! On the leader: turns the archives of a database set, such as `t_*`, on and off. `--all` is the
+//! set of all databases.
 //!
 //! A set has a *rule*, which gives each of its databases an archive of its own, also the later ones.
 //!
@@ -101,7 +102,7 @@ pub(crate) async fn turn_on(
             edits.push(Edit::Put { id, database: name.to_string(), target });
         }
     }
-    // Only a typed time may replace the one that an archive which is off, or a narrower set, keeps.
+    // Only `--keep` may replace the time that an archive which is off, or a narrower set, keeps.
     if setting.keep_ms.is_some() {
         let here = resumed.iter().filter(|it| it.destination == setting.destination);
         edits.extend(here.map(Edit::forget));

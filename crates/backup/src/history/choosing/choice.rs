@@ -1,7 +1,8 @@
 //! Finds the version that an operator means. [`select`] takes these steps:
 //!
-//! 1. It keeps the lines that the operator's flags allow, which must be of one cluster. Of a
-//!    cluster and its successor, the time says which one is meant (`succession.rs`).
+//! 1. It keeps the lines that the operator's flags allow, which must be of one cluster. Of a lost
+//!    cluster and the successor that was restored from it, the time says which one is meant
+//!    (`succession.rs`).
 //! 2. It finds all *readings* in those lines: the versions that `--as-of` could mean.
 //! 3. It drops the readings of databases that did not have the name then.
 //! 4. It looks for a reason why the only reading may be the wrong one.
@@ -9,13 +10,7 @@
 //! A name is not enough to find a database. Several clusters may write to one place. And within a
 //! cluster, a name passes from one database to another by a drop, a rename or an import. Each such
 //! database is a *holder* of the name, and has its own id and its own lines.
-//!
-//! | word | meaning |
-//! |---|---|
-//! | line | one unbroken history of one database |
-//! | facts | a file in which a cluster lists its name and its databases (`facts.rs`) |
-//! | survey | the lines and the facts that were found in a place (`survey.rs`) |
-//! | family | a cluster, and the clusters that it was recovered from |
+//! A *family* is a cluster with the clusters that it was recovered from.
 //!
 //! *Invariant*: if a target fits several versions, or none for certain, nothing is chosen. The
 //! error then lists what the archive has.
@@ -150,7 +145,7 @@ fn keep_last_holders(found: &mut Vec<Choice<'_>>) {
     let lines: Vec<&Line> = found.iter().map(|it| it.line).collect();
     found.retain(|choice| {
         // Any client can create a dropped database again, and the operator may want the dropped
-        // one. But an import, a copy or a rename was an operator's will.
+        // one. But an import, a copy or a rename was an operator's decision.
         let is_empty = choice.line.last_version() == 0;
         let takes_place = |later: &&Line| {
             let is_deliberate = later.is_named_on_purpose(choice.database);
@@ -179,7 +174,8 @@ fn keep_by_name(found: &mut Vec<Choice<'_>>, database: &str, as_of: AsOf) {
         };
         found.extend(renamed.into_iter().filter(is_last_holder));
     } else {
-        // A line that was turned off does not rival the database that then had its name.
+        // A line that was turned off stays open. It yields to a later database that had the name at
+        // the wanted time.
         let exact: Vec<&Line> =
             named.iter().filter(|it| !it.is_past_end).map(|it| it.line).collect();
         let is_over = |line: &Line| exact.iter().any(|it| it.id() != line.id() && it.follows(line));
@@ -254,8 +250,8 @@ fn doubt_about_cluster(choice: &Choice<'_>, all: &[Line], wanted: &Wanted<'_>) -
         }
     }
 
-    // Production may have lost its files, and only those of staging are left.
-    // A name does not settle that if a successor has taken it.
+    // Production may have lost its files, so that only those of staging are left. `--from-cluster
+    // prod` does not settle that if a restored cluster may have replaced `prod`.
     let may_be_meant = |other: &Facts| {
         let Some(name) = wanted.from_cluster else { return !wanted.is_own_meant };
         let is_successor = line.facts.as_ref().is_some_and(|it| other.may_stand_for(name, it));

@@ -41,7 +41,7 @@ fn cluster_of_copy(word: &str) -> Option<&str> {
 }
 
 impl Survey {
-    /// Also returns a cluster that has lost all files but its facts.
+    /// Also returns a cluster that has lost all files but its manifest.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
         let has_databases = |facts: &Facts| facts.databases.iter().any(|it| it.until_ms.is_none());
@@ -76,7 +76,7 @@ impl Survey {
         )
     }
 
-    /// True when `other` is no reading of `as_of`, because `cluster` was recovered from it, or it
+    /// True when `as_of` cannot mean `other`, because `cluster` was recovered from it, or it
     /// from `cluster`.
     fn rules_out(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
         let recovery_ms = |new: &str, old: &str| {
@@ -138,7 +138,8 @@ impl Survey {
     }
 
     /// True when `word` is the id or the name of `cluster`, or the name of a cluster that it may
-    /// have replaced. After a second loss, the name alone would choose the state of the first loss.
+    /// have replaced. If `prod` was lost, and then its unnamed successor too, the name alone would
+    /// miss all that the successor wrote.
     fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
         let Some(facts) = self.facts_of(cluster) else { return word == cluster };
         let has_begun = match scope.as_of {
@@ -159,7 +160,8 @@ impl Survey {
 
     /// Of a cluster and its successor, leaves the one that is meant.
     fn follow_successions(&self, possible: &mut Vec<&str>, scope: &Scope<'_>) {
-        // A restore that was interrupted after it had turned on the archives is still the old one's.
+        // A restore may have been interrupted after it had turned on the new cluster's archives.
+        // Its repetition must still read those of the old cluster.
         let all = possible.clone();
         possible.retain(|cluster| {
             let is_successor = all.iter().any(|it| self.succeeded_ms(it, cluster).is_some());

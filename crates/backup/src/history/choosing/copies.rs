@@ -1,8 +1,9 @@
-//! Tells apart the copies of one cluster that have written to a place. They have the same id, but
-//! each has its own list of leaders, and the id of a run ends with the token of its leader.
+//! Tells apart the copies of one cluster that have written to a place. Such copies were started
+//! from copies of the data directories. They have the same id, but each has its own list of
+//! leaders, and the id of a run ends with the token of its leader.
 //!
-//! *Invariant*: a fork is a fact of the cluster. A restore of all databases takes the files of one
-//! copy, also for a database to which only the other copy has written.
+//! *Invariant*: a fork concerns the whole cluster. A restore of all databases takes the files of
+//! one copy, also for a database to which only the other copy has written.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,13 +44,14 @@ impl Facts {
         format!("{}-copy-{:05x}", self.cluster, self.token())
     }
 
-    /// True when a leader wrote the end of `line` after this copy had left that leader behind.
+    /// True when a leader wrote the end of `line` from log entries that this copy lacks, because it
+    /// had gone on under its next leader before them.
     fn has_left(&self, line: &Line) -> bool {
         let Some((token, next_index)) = last_writer(line) else { return false };
         self.leader_after(token).is_some_and(|next| next_index > next.first_index)
     }
 
-    /// Returns the facts that the leader before `next` had, as far as these tell them.
+    /// Returns the facts that the leader before `next` had, as far as this one tells.
     fn before(&self, next: &Leader) -> Facts {
         let mut facts = self.clone();
         facts.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
@@ -62,7 +64,7 @@ impl Facts {
 
 /// Returns the last facts of each copy. `stored` and `lines` are those of one cluster.
 pub(crate) fn find(mut stored: Vec<Facts>, lines: &[&Line]) -> Vec<Arc<Facts>> {
-    // A leader may have gone on after its last facts, and a copy may have removed those.
+    // A leader may have gone on after its last manifest, and a copy may have removed that.
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
     for (token, next_index) in lines.iter().filter_map(|line| last_writer(line)) {
         let index = reached.entry(token).or_default();
@@ -102,7 +104,7 @@ pub(crate) fn owners<'a>(line: &Line, copies: &'a [Arc<Facts>]) -> Vec<&'a Arc<F
 }
 
 /// Orders the lines of one copy, after those of the others were removed. A leader that found
-/// another copy's files has begun a new line, which then takes the place of its own earlier one.
+/// another copy's files has begun a new line, which then replaces its own earlier one.
 pub(super) fn order_lines(all: &mut [Line], copy: &Facts) {
     // The lines of a database stand together, the newest last.
     let is_same = |a: &Line, b: &Line| (a.cluster(), a.id()) == (b.cluster(), b.id());
@@ -142,7 +144,7 @@ pub(super) fn first_disputed(line: &Line, copies: &[Arc<Facts>]) -> Option<u64> 
 }
 
 impl Survey {
-    /// False if the cluster has no facts here, or if a later leader has written files but no facts,
+    /// False if the cluster has no manifest here, or if a later leader has written files but none,
     /// as one of 0.15 does.
     pub fn has_current_facts(&self, cluster: &str) -> bool {
         let Some(facts) = self.facts.get(cluster) else { return false };

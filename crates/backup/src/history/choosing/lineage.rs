@@ -1,7 +1,7 @@
 //! Which line followed which, and what tells lines apart.
 //!
 //! *Invariant*: no clock orders two lines. The order comes from the links between runs, from
-//! positions in the log, and from the recoveries that a cluster has noted.
+//! positions in the log, and from the recoveries that a cluster has recorded.
 
 use quire_base::DatabaseId;
 
@@ -142,7 +142,8 @@ impl Line {
         self.is_dropped() && self.end_ms() <= ms
     }
 
-    /// Returns the name that its cluster has noted after the end of this line, if that is a new one.
+    /// Returns the name that its cluster has recorded after the end of this line, if that is a new
+    /// one.
     fn later_name(&self) -> Option<&str> {
         let known = self.known().filter(|it| it.until_ms.is_none())?;
         // The facts may also be older than the line.
@@ -150,7 +151,7 @@ impl Line {
         (is_later && known.name != self.database()).then_some(&known.name)
     }
 
-    /// Returns a time by which its cluster had noted a later version than `version`.
+    /// Returns a time by which its cluster had recorded a later version than `version`.
     pub(super) fn passed_by_ms(&self, version: u64) -> Option<u64> {
         let has_passed = self.noted_version()?.min(self.last_version()) > version;
         has_passed.then_some(self.facts.as_ref()?.written_ms)
@@ -168,7 +169,7 @@ impl Line {
         if self.is_off() {
             return Some(format!("its archive here was turned off after {end}"));
         }
-        // The other side of a fork may have what the facts say.
+        // The other side of a fork may have what the manifest says.
         if self.is_forked {
             return None;
         }
@@ -247,7 +248,8 @@ impl Line {
         joint.is_some_and(|(begin, end)| begin.version == end.version && begin.digest != end.digest)
     }
 
-    /// Returns the time from which `cluster` has stood in the place of this line's, if it does.
+    /// Returns the time from which `cluster` has been the successor of this line's cluster, if it
+    /// is.
     pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
         let succession = self.succession.as_ref()?;
         succession.clusters.contains(cluster).then_some(succession.since_ms)

@@ -9,7 +9,7 @@
 //! | `unclear` | the error if the operator must choose |
 //! | `readings` | finds all versions that a time may mean |
 //! | `choice` | picks the one that an operator means |
-//! | `survey` | the lines and the facts of a whole place |
+//! | `survey` | the lines and the manifests of a whole place |
 //! | `copies` | tells apart the copies of a cluster, after a fork |
 //! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
 //! | `scan` | reads a survey |

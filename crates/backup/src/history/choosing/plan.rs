@@ -5,8 +5,8 @@
 //! 3. It adds the databases that have no line, from the cluster's list.
 //!
 //! *Invariant*: each database that existed then is a target, or is missing with its reason. There
-//! is no plan while it is unclear which cluster or fork is meant. A doubt about one database keeps
-//! only that one away.
+//! is no plan while it is unclear which cluster or fork is meant. An ambiguity in one database
+//! leaves out only that one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -188,6 +188,7 @@ pub async fn plan<'a>(
     keys: &Identities,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Plan<'a>> {
+    // A plan has the lines of one cluster, and of one copy of it.
     let as_of = scope.as_of;
     let asked = survey.asked_lines(scope.lines)?;
     let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
@@ -235,6 +236,7 @@ pub async fn plan<'a>(
         }
     }
 
+    // Each name goes to one database, or the operator must choose.
     let has_forks = own.iter().any(|it| it.is_fork());
     disputes.extend(plan.assign_names(choices, has_forks, is_asked));
     for readings in unsure {
@@ -268,6 +270,7 @@ pub async fn plan<'a>(
         );
     }
 
+    // A database without a readable line must not go unmentioned.
     plan.add_unread(survey);
     if let Some(facts) = facts {
         plan.add_unarchived(facts, as_of);
@@ -290,7 +293,7 @@ impl<'a> Plan<'a> {
         self.missing.push(Missing { id, database: database.to_owned(), why, lack: Lack::Version });
     }
 
-    /// Notes a name that the operator must give to one of its databases.
+    /// Records a name that the operator must give to one of its databases.
     fn add_rivals(&mut self, Rivals { name, lines }: Rivals<'a>, as_of: AsOf) {
         let Some((last, others)) = lines.split_last() else { return };
         self.targets.remove(name);
@@ -413,7 +416,7 @@ impl<'a> Plan<'a> {
         disputes
     }
 
-    /// Notes a database of which the wanted time fits several versions. If it also fits another
+    /// Records a database of which the wanted time fits several versions. If it also fits another
     /// database with that name, returns both.
     fn add_unsure(
         &mut self,

@@ -1,6 +1,7 @@
 //! Finds all versions that a time, a version or `latest` may mean. Each one is a *reading*.
 //!
-//! *Invariant*: nothing is chosen here. A clock that was set back gives a time several readings.
+//! *Invariant*: nothing is chosen here. If a clock was set back from 12:00 to 11:00, the time 11:30
+//! has passed twice, and so has two readings. That jump is called a *step*.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -16,10 +17,10 @@ use crate::history::rebuild::is_damage;
 use crate::history::segment::{self, Time};
 use crate::history::summary::{SpanEnd, spans};
 
-/// Time that goes back by this much shows a clock that was set back, and not two members' clocks.
+/// A step back of this size means that a clock was set. A smaller one is skew between members.
 pub(super) const STEP_MIN_MS: u64 = 1000;
 
-/// A busy leader may read the clock for its facts this long before it reads their versions.
+/// A busy leader may read the clock for its manifest this long before it reads the versions.
 const FACTS_LEAD_MAX_MS: u64 = 10_000;
 
 /// One version of one line.
@@ -164,7 +165,7 @@ async fn later_rival<'a>(
     let Some(until_ms) = choice.until_ms else { return Ok(None) };
     let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
 
-    // In its own line, the step is between two commits.
+    // In the line of `choice`, a step shows as a commit that is stamped before the previous one.
     let own = choice.line;
     let goes_back = |it: &Period| {
         it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
@@ -177,7 +178,7 @@ async fn later_rival<'a>(
         }
     }
 
-    // A later line has its own step, or has begun with the corrected clock.
+    // A later line may contain the step, or may have begun after it.
     let is_early = |it: &&Piece| {
         it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
     };
@@ -198,8 +199,9 @@ async fn later_rival<'a>(
         }
     }
 
-    // A database without a commit since the step does not show it. But the cluster's facts then know
-    // of a commit that seems to be later than they are.
+    // If the database had no commit after the step, its own files do not show the step. The
+    // manifest can: if it was written at 11:30, and lists a version that is stamped 12:00, the
+    // clock went back in between. The wanted time may then mean the end of the line.
     let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
     let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(FACTS_LEAD_MAX_MS)));
     Ok(is_early.then(|| Choice::last(own)))

@@ -1,6 +1,6 @@
 //! Lists a destination, and reads what a [`Survey`] needs of its files.
 //!
-//! *Invariant*: a part that cannot be read is noted, and does not hide the others.
+//! *Invariant*: a part that cannot be read is recorded, and does not hide the others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::place::Place;
 #[derive(Clone, Copy)]
 enum Listed<'a> {
     All,
-    /// Those that the facts do not rule out for this name, and those of these databases.
+    /// Those that the manifests do not rule out for this name, and those of these databases.
     Likely(&'a str, &'a [DatabaseId]),
 }
 
@@ -53,9 +53,9 @@ impl Survey {
         Survey::read_view(archive, database, Listed::All, None).await
     }
 
-    /// Like [`Survey::read`] for one name, but the facts spare it the listings of all other
+    /// Like [`Survey::read`] for one name, but the manifests spare it the listings of all other
     /// databases. They can lag behind a rename, so `ids` are those that have the name in a running
-    /// cluster. If the files show that the facts are outdated, it lists all.
+    /// cluster. If the files show that a manifest is outdated, it lists all.
     pub async fn read_one(archive: &Place, name: &str, ids: &[DatabaseId]) -> Result<Survey> {
         let survey =
             Survey::read_view(archive, Some(name), Listed::Likely(name, ids), None).await?;
@@ -84,6 +84,7 @@ impl Survey {
         listed: Listed<'_>,
         view: Option<View<'_>>,
     ) -> Result<Survey> {
+        // The manifests come first, because they can spare the listings of many directories.
         let root = root_of(archive);
         let mut survey = Survey::default();
         let mut directories = Vec::new();
@@ -119,6 +120,7 @@ impl Survey {
             }
         }
 
+        // Each line gets the manifest of the copy that wrote it. A view drops the other copies.
         for (cluster, stored) in stored {
             match view.filter(|(copy, _)| copy.cluster == cluster) {
                 Some((copy, all)) => {

@@ -1,9 +1,9 @@
-//! Tells the cluster that has taken the place of a lost one from a second cluster beside it.
+//! Tells a cluster that has replaced a lost one from a second cluster beside it, such as staging.
 //!
-//! A restore of all databases notes its *predecessor* in the new cluster, unless it is a trial. That
-//! cluster is the *successor* if it has no other name, and if the predecessor has written no database
-//! since. Of several such clusters, only one may have commits of its own: it succeeds the others
-//! too. Anything else needs the operator's choice.
+//! A restore of all databases records its *predecessor* in the new cluster, unless it is a trial.
+//! That cluster is the *successor* if it has no other name, and if the predecessor has written no
+//! database since. Of several such clusters, only one may have commits of its own: it succeeds the
+//! others too. Anything else needs the operator's choice.
 //!
 //! *Invariant*: a successor has its own ids and versions. So a restore takes the lines of one of
 //! the two clusters, and never joins them.
@@ -66,8 +66,8 @@ fn is_system(database: &str) -> bool {
 }
 
 impl Survey {
-    /// Returns the sum of the versions of the databases that `cluster` archives here. The facts
-    /// tell those whose lines this survey has not read.
+    /// Returns the sum of the versions of the databases that `cluster` archives here. The manifest
+    /// tells those whose lines this survey has not read.
     fn commits_of(&self, cluster: &str) -> u64 {
         let Some(facts) = self.facts_of(cluster) else { return 0 };
         let mut versions = facts.archived.clone();
@@ -93,7 +93,7 @@ impl Survey {
         self.commits_of(cluster) > *commits || times.any(|ms| ms > *latest_ms)
     }
 
-    /// Returns what a cluster must note when it is restored from `cluster`. That restore has also
+    /// Returns what a cluster must record when it is restored from `cluster`. That restore has also
     /// settled what becomes of the clusters that `cluster` was recovered from.
     pub fn predecessors(&self, cluster: &str) -> Vec<Predecessor> {
         let ancestors = self.facts_of(cluster).into_iter().flat_map(|it| &it.recovered_from);
@@ -195,7 +195,7 @@ impl Survey {
         self.successions = successions;
     }
 
-    /// Returns the time from which `later` has stood in the place of `earlier`, if it does.
+    /// Returns the time from which `later` has been the successor of `earlier`, if it is.
     pub(super) fn succeeded_ms(&self, earlier: &str, later: &str) -> Option<u64> {
         let succession = self.successions.get(earlier)?;
         succession.clusters.contains(later).then_some(succession.since_ms)

@@ -1,4 +1,4 @@
-//! What a destination has: the lines of its databases, and the facts of its clusters.
+//! What a destination has: the lines of its databases, and the manifests of its clusters.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct Survey {
     pub facts: BTreeMap<String, Arc<Facts>>,
     /// The last facts of each copy, for the clusters that have a fork.
     pub copies: BTreeMap<String, Vec<Arc<Facts>>>,
-    /// Why facts cannot be read, by cluster.
+    /// Why a manifest cannot be read, by cluster.
     pub unread_facts: BTreeMap<String, anyhow::Error>,
     /// Why a database's directory cannot be read, by its name.
     pub unread_directories: BTreeMap<String, anyhow::Error>,
@@ -39,7 +39,7 @@ impl Survey {
         }
     }
 
-    /// True when the place has a file with the facts of `cluster`, even a damaged one.
+    /// True when the place has a manifest of `cluster`, even a damaged one.
     pub fn has_file_of_facts(&self, cluster: &str) -> bool {
         self.facts.contains_key(cluster) || self.unread_facts.contains_key(cluster)
     }

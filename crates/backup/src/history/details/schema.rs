@@ -160,7 +160,7 @@ impl Schema {
     pub(super) fn statements_to(&self, after: &Schema, changed: &BTreeSet<PageNo>) -> Vec<String> {
         let by_rowid: BTreeMap<i64, &Object> = after.0.values().map(|it| (it.rowid, it)).collect();
 
-        // First the tables that have stayed in their place, with another name or definition.
+        // First the tables that have kept their row and root page, with another name or definition.
         let mut alterations = Vec::new();
         let mut altered_rowids = BTreeSet::new();
         for old in self.in_order() {

@@ -59,6 +59,7 @@ pub(super) async fn run(
         );
         ensure!(place.size().await?.is_none(), "{place} exists: name another file");
     }
+
     let mut client = args.cluster.client()?;
     if let Some(address) = &args.at {
         client = client.at(address)?;
@@ -68,6 +69,8 @@ pub(super) async fn run(
         Some(name) if set.is_none() => vec![name.to_owned()],
         _ => client.databases().await?,
     };
+
+    // Without `--encrypt-to`, the keys of the cluster apply.
     if to.is_empty() && (!is_file || is_encrypted) {
         to = match cluster_keys(&client, args.at.as_deref()).await {
             Ok(keys) => keys,
@@ -82,6 +85,7 @@ pub(super) async fn run(
             "the cluster has no keys: a file ends in .zst.age with --encrypt-to, and else in .zst"
         );
     }
+
     // Only the leader answers this, and a backup from one member must work without a leader.
     let named = match args.at {
         Some(_) => None,
@@ -249,6 +253,7 @@ impl Copier<'_> {
             header.lineage = identity.lineage;
             header.restored_from = identity.restored_from;
         }
+
         let progress = progress_bar(if self.shows_progress { dump.bytes() } else { 0 });
         let pieces =
             futures::stream::try_unfold((&mut dump, &progress), async |(dump, progress)| {
@@ -257,17 +262,21 @@ impl Copier<'_> {
                 progress.inc(piece.as_ref().map_or(0, |piece| piece.len() as u64));
                 Ok(piece.map(|piece| (piece, (dump, progress))))
             });
-        let (file, bytes) = match is_file {
-            true => (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?),
-            false => listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?,
+        let (file, bytes) = if *is_file {
+            (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?)
+        } else {
+            listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?
         };
         drop(progress);
+
         if let Some(spool) = &self.spool {
             spool.send().await?;
             note(describe(&header, bytes));
         } else {
             say(format_args!("{file}: {}", describe(&header, bytes)));
         }
+
+        // Older backups go only now that the new one was read back.
         self.remove_old(&header, earlier).await?;
         Ok((digest.database, Outcome::Made))
     }

@@ -71,7 +71,10 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
     // Each further request would wait for a leader just as long.
     let flushed = match flushed {
         Err(error) if error.is::<Unanswered>() => {
-            bail!("{error:#}. With the place of the archive, this command needs no cluster")
+            bail!(
+                "{error:#}. With the directory or bucket of the archive, this command needs no \
+                 cluster"
+            )
         }
         flushed => flushed,
     };

@@ -40,7 +40,7 @@ use crate::process::{note, shell_word, unless_interrupted};
 const LISTINGS_MAX: usize = 4;
 
 /// Longest wait for a cluster to complete an archive that may have the target already, and the
-/// pause between two looks at its state.
+/// pause between two polls of its state.
 const PATIENCE: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -71,7 +71,8 @@ pub(super) async fn lines_at(place: &str, name: &DatabaseName) -> Result<Vec<Lin
 /// The places of an archive.
 struct Source {
     places: Vec<Place>,
-    /// The databases that have the name in a running cluster. `None` if that cluster may have renamed one just now, and does not tell which.
+    /// The databases that have the name in a running cluster. `None` if that cluster may have
+    /// renamed one just now, and does not tell which.
     ids: Option<Vec<DatabaseId>>,
     /// The running cluster, if it archives the database.
     cluster: Option<String>,
@@ -135,7 +136,7 @@ impl Source {
                 (destinations, Some(cluster), true)
             }
             (None, Err(error)) if error.is::<Unanswered>() => {
-                let advice = "`quire restore` needs no answer if you name the place of the archive";
+                let advice = "`quire restore` needs no answer if you give the directory or bucket of the archive";
                 return Err(anyhow!("{error:#}. {advice}"));
             }
             (None, Err(error)) => return Err(error),
@@ -249,7 +250,8 @@ fn name_passed<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<String> {
     let lines: Vec<&Line> = lines.collect();
     let (older, newest) = lines.split_at(lines.len().saturating_sub(PASSED_MAX));
     let count = older.len();
-    let more = format!("passed over {count} more lines: see `quire history` with the place");
+    let more =
+        format!("passed over {count} more lines: see `quire history` with the directory or bucket");
     (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| passed_over(it))).collect()
 }
 
@@ -345,7 +347,7 @@ pub(crate) fn why_emptied(line: &Line) -> Option<String> {
 }
 
 pub(crate) fn faults(rebuilt: &Rebuilt) -> impl Iterator<Item = String> {
-    rebuilt.faults.iter().map(|fault| format!("{fault}; other files took its place"))
+    rebuilt.faults.iter().map(|fault| format!("{fault}; other files were used instead"))
 }
 
 /// Makes a temporary file in `directory`. Lists the line again if its leader has merged files.
@@ -501,7 +503,8 @@ pub async fn query(
     functions: Functions,
     output: &mut Output<'_>,
 ) -> Result<()> {
-    let (database, keys) = (DatabaseName::new(database)?, past.identity.read()?);
+    let database = DatabaseName::new(database)?;
+    let keys = past.identity.read()?;
     let request = Request {
         database: &database,
         place: None,
@@ -516,6 +519,7 @@ pub async fn query(
         unless_interrupted(request.choose(&cluster.api())).await?;
     let rebuilt = unless_interrupted(rebuild(&line, version, &keys, &scratch::directory())).await;
     let rebuilt = rebuilt.map_err(|error| offer_earlier(error, earlier.as_deref()))?;
+
     for text in notes.into_iter().chain(why_renamed(database.as_str(), &line)) {
         note(format_args!("note: {text}"));
     }
@@ -523,6 +527,8 @@ pub async fn query(
         note(format_args!("warning: {text}"));
     }
     note(format_args!("{database} at {}", describe(&rebuilt)));
+
+    // A past version still has the keys that were erased since, and must not show their data.
     let sources = Sources::new(cluster, &keys)?;
     let found = Found { state: SavedState::of_line(&line, version), place: None };
     let erased = unless_interrupted(sources.repeat_in(rebuilt.file.path(), &found)).await;
@@ -530,6 +536,7 @@ pub async fn query(
         let advice = "`quire restore --file` with --no-erasures gives the version as it was";
         anyhow!("cannot repeat the erasures of {database} ({error:#}): {advice}")
     })?;
+
     let connection =
         Connection::open_with_flags(rebuilt.file.path(), OpenFlags::SQLITE_OPEN_READ_ONLY)?;
     // The file loses its name, so it does not outlive a killed command.
@@ -539,7 +546,8 @@ pub async fn query(
     while let Some(mut statement) = statements.next()? {
         ensure!(statement.readonly(), "the past cannot be changed: see `quire restore --as-of`");
         let columns: Vec<String> = statement.column_names().map(str::to_owned).collect();
-        let (mut rows, mut result) = (statement.raw_query(), output.begin(&columns));
+        let mut rows = statement.raw_query();
+        let mut result = output.begin(&columns);
         while let Some(row) = rows.next()? {
             let values = (0..columns.len()).map(|at| row.get_ref(at).map(value));
             result.row(&values.collect::<Result<Vec<_>, _>>()?)?;

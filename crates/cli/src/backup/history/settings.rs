@@ -170,7 +170,8 @@ impl<'a> Changes<'a> {
         Ok(std::mem::take(&mut self.failures))
     }
 
-    /// A cluster that goes back in time has all its settings from later decisions, even none.
+    /// True if the cluster is restored from its own archive. Its present settings are then later
+    /// decisions than the archived ones, also where one is off.
     fn is_same_cluster(&self) -> bool {
         self.identity.continues(self.request.cluster)
     }
@@ -255,8 +256,8 @@ impl<'a> Changes<'a> {
         self.put("keys", what, "/encryption", body).await
     }
 
-    /// A cluster that goes on in a place gets the name too. Otherwise, after a second loss, the name
-    /// would choose the first cluster and its old data.
+    /// A cluster that goes on writing to the lost one's destination gets its name too. Otherwise,
+    /// after a second loss, the name would choose the first cluster and its old data.
     async fn restore_name(&mut self) {
         let Some(name) = self.request.name else { return };
         if !self.has_taken_over {
@@ -477,6 +478,8 @@ impl<'a> Changes<'a> {
                 format!("note: the user {name} stays, although the archive does not have it");
             self.notes.add("other users", text);
         }
+
+        // A cluster that keeps its own users is only told what `--with-users` would change.
         if !is_wanted {
             if present.is_open() && !archived.accounts.is_open() {
                 note("warning: the archived cluster had access control, and this one has none");

@@ -207,7 +207,7 @@ impl<'a> Check<'a> {
             archives.entry(&archive.destination).or_default().insert(archive.id, &archive.database);
         }
 
-        // In a copy of the place, the destination has another name.
+        // The files may have been copied from the destination that the settings name.
         let present: BTreeSet<DatabaseId> = lines.iter().map(|line| line.id()).collect();
         let is_seen = |id: &DatabaseId| present.contains(id) && *id != system.id();
         for (destination, databases) in &archives {
@@ -320,7 +320,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks the facts of the clusters that have lines in the `survey` of one database. If the
+    /// Checks the manifests of the clusters that have lines in the `survey` of one database. If the
     /// `running` one is among them, the others do not matter.
     fn facts(&mut self, survey: &Survey, name: &str, running: Option<&str>) {
         let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
@@ -340,7 +340,7 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks the clusters of which `survey` has facts but no line. `only` is the name of the
+    /// Checks the clusters of which `survey` has a manifest but no line. `only` is the name of the
     /// database, if the survey is of one.
     fn clusters_without_lines(&mut self, survey: &Survey, only: Option<&str>) {
         for (cluster, facts) in &survey.facts {
@@ -516,7 +516,11 @@ pub(super) async fn set(
     let running = match Archives::get(api, None).await {
         Ok(listed) => Some(listed),
         Err(_) if place.is_some() => None,
-        Err(error) => return Err(error.context("name the place, to check it without a cluster")),
+        Err(error) => {
+            return Err(
+                error.context("give the directory or bucket, to check it without a cluster")
+            );
+        }
     };
     let places: Vec<&str> = match place {
         Some(place) => vec![place],
@@ -527,7 +531,10 @@ pub(super) async fn set(
         }
     };
     let of = if set.is_all() { String::new() } else { format!(" of {set}") };
-    ensure!(!places.is_empty(), "the cluster has no archive{of}: name a place to check");
+    ensure!(
+        !places.is_empty(),
+        "the cluster has no archive{of}: give the directory or bucket to check"
+    );
 
     let mut check = Check::new(keys, set, is_verbose);
     for place in &places {
@@ -565,6 +572,8 @@ async fn check_place(
     let set = check.set;
     let is_in_set = |line: &Line| line.names().any(|name| set.contains(name));
     ensure!(set.is_all() || survey.lines.iter().any(is_in_set), "{text} has no archive of {set}");
+
+    // First check the destination as a whole, and then the files of each line.
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     let system = live.iter().find(|it| it.database == SYSTEM);
     let has_concern =
@@ -580,6 +589,7 @@ async fn check_place(
     let lines = survey.lines.iter_mut().filter(is_wanted).collect();
     check.lines(lines).await?;
 
+    // Last, check that each cluster could be restored with all its databases.
     let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
     for line in &survey.lines {
         clusters.entry(line.cluster()).or_default().push(line);

@@ -194,7 +194,8 @@ impl<'a> Applier<'a> {
         answer.is_err_and(|error| error.is::<Unanswered>() || is_interruption(&error))
     }
 
-    /// Lets a later restore know that this cluster has taken the place of the saved one.
+    /// Lets a later restore know that this cluster is the successor of the saved one: it has
+    /// replaced it.
     async fn note_predecessors(&self, report: &mut Report<'_>) -> Result<()> {
         let args = self.request.args;
         let identity = &self.running.identity;

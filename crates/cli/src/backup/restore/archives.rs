@@ -1,8 +1,8 @@
 //! The survey of continuous archives. `quire_backup::history` finds the versions that `--as-of`
 //! means, and this turns its findings into a [`Source`].
 //!
-//! *Invariant*: it fails while the cluster or a fork is unclear. Any doubt about one of several
-//! databases is only noted.
+//! *Invariant*: it fails while the cluster or a fork is unclear. A problem with one of several
+//! databases only becomes a diagnostic.
 
 mod backups;
 mod fresh;
@@ -195,6 +195,7 @@ async fn survey_several(
         }
     }
 
+    // After a fork, all databases must come from one copy of the cluster.
     let copy = whole.copy_for(&scope).map_err(explain)?;
     let of_copy = match &copy {
         Some(copy) => Some(whole.read_copy(&place, copy).await?),
@@ -370,8 +371,8 @@ impl Several<'_> {
         let end_ms = self.lines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
         let interval = self.targets().filter_map(|(name, _)| archived?.interval_of(name)).max();
         let mut text = format!(
-            "the archives end at {}. No running cluster has confirmed that, so later commits may be \
-             missing",
+            "the archives end at {}. No running cluster has confirmed that, so later commits may \
+             be missing",
             show_time(end_ms)
         );
         if source.saved.len() == 1 {

@@ -155,6 +155,7 @@ pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Sour
     }
     source.unsaved.extend(unlisted.into_iter().map(Unsaved::of));
 
+    // The lists show which databases, or which later versions, have lost their backups.
     let headers = source.saved.iter().filter_map(|it| match &it.files {
         Files::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
         Files::Line { .. } => None,

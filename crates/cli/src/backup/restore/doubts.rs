@@ -47,7 +47,7 @@ pub(super) enum Kind {
     Ended,
     /// A database began empty after another of its name was dropped.
     BeganEmpty,
-    /// Other files have taken the place of a damaged one.
+    /// Other files were used instead of a damaged one.
     Damaged,
     /// A single fact that the operator may not expect.
     Surprise,

@@ -1,7 +1,7 @@
 //! Compares what a place has with the running cluster, and decides what a restore does. No function
 //! here reads or changes anything.
 //!
-//! *Invariant*: each database that existed is a step, is back already, or has a doubt.
+//! *Invariant*: each database that existed is a step, is back already, or has a diagnostic.
 
 mod ends;
 mod existing;

@@ -71,7 +71,7 @@ pub(super) struct Present {
     pub is_imported: bool,
     /// True if the leader can prove that no client has written to it.
     pub is_unwritten: bool,
-    /// Asked only if `--only-missing` leaves it in the place of a saved database.
+    /// Asked only if `--only-missing` keeps it instead of a saved database.
     pub has_rows: Option<bool>,
     /// If a restore has made it: the mark and the lineage of what was restored.
     pub mark: Option<String>,

@@ -32,7 +32,7 @@ pub(super) struct Source {
     pub listed_by_others: BTreeSet<(String, String)>,
     /// Without settings: the public keys that the saved cluster is known to have used last.
     pub keys: Vec<String>,
-    /// What the running cluster notes, if it takes the place of the chosen one.
+    /// What the running cluster records, if it replaces the chosen one.
     pub predecessors: Vec<Predecessor>,
     /// The ids of all databases that the place knows, if the wanted time may be after that list.
     pub known_ids: Option<BTreeSet<DatabaseId>>,

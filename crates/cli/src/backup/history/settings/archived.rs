@@ -109,8 +109,8 @@ impl Archived {
         Ok(archived)
     }
 
-    /// True when a leader that keeps the cluster's facts has written to `system`, the line of these
-    /// settings. If the place has no facts all the same, they are lost.
+    /// True when a leader that keeps a manifest has written to `system`, the line of these
+    /// settings. If the place has no manifest all the same, it is lost.
     pub(crate) fn implies_facts(&self, system: &Line) -> bool {
         self.leaders.iter().any(|token| system.has_file_of(*token))
     }

@@ -1,7 +1,7 @@
 //! Adds what the backups beside the archives have: later versions, databases without an archive, and
 //! what their lists know of later drops and renames.
 //!
-//! *Invariant*: a backup takes the place of a line only if it is of the same database, and its
+//! *Invariant*: a backup is used instead of a line only if it is of the same database, and its
 //! cluster has no fork. A backup that cannot be read never stops the restore of an archive.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,6 +58,7 @@ impl Several<'_> {
         let facts = self.survey.facts.get(cluster);
         let listed_index = facts.map_or(0, |it| it.next_index.saturating_sub(1));
 
+        // An archived database gets its backup instead, if that is a later state.
         let mut all = Vec::new();
         let archived =
             BTreeMap::from_iter(source.saved.iter().map(|it| (it.name.to_string(), it.id)));
@@ -77,6 +78,7 @@ impl Several<'_> {
             all.push((saved, seen.follow((cluster, id), backup, &lists)));
         }
 
+        // The remaining backups are of databases for which the archives gave no version.
         let planned = self.plan.ids();
         for (id, (candidates, backup)) in newest {
             let Candidate { header, .. } = backup;
@@ -110,7 +112,7 @@ impl Several<'_> {
                     }
                     continue;
                 }
-                // The doubt about the archive's later version stands.
+                // The archive has a later version that it cannot restore, and that stays a failure.
                 Some(_)
                     if self.lines_of(id).iter().any(|it| it.last_version() > header.version) =>
                 {
@@ -188,7 +190,7 @@ impl Several<'_> {
         Ok(lost)
     }
 
-    /// A successor of the cluster may make only backups.
+    /// A cluster that was restored from this one may have gone on with backups, and no archive.
     fn doubt_about_successors(&self, source: &mut Source, found: &[Candidates]) {
         if source.is_completed || self.request.accepts_stale() {
             return;

@@ -34,7 +34,8 @@ impl Several<'_> {
         self.survey.facts.get(&self.plan.cluster).filter(|_| self.has_current_facts).map(|it| &**it)
     }
 
-    /// The facts lack what 0.15 has done. Only the settings then know which archive was off.
+    /// The manifest lacks what a leader of 0.15 has done. Only the settings then know which archive
+    /// was off.
     pub(super) fn doubt_if_off(
         &self,
         name: &DatabaseName,
@@ -84,7 +85,8 @@ impl Several<'_> {
         }
     }
 
-    /// A tenant that only the lost cluster's files have must not pass for one that was given up.
+    /// Finds the databases that an earlier, partial restore left out. Only the files of the cluster
+    /// before have them, and they must not look as if they had been given up.
     fn find_left_behind(&self) -> Vec<Doubt> {
         let mut left = self.survey.left_behind(&self.plan.cluster);
         left.retain(|(name, _)| self.request.covers(name));

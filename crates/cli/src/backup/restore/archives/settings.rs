@@ -21,7 +21,7 @@ impl Several<'_> {
         Archived::read(rebuilt.file.path())
     }
 
-    /// Notes a doubt if they cannot be read.
+    /// Adds a diagnostic if they cannot be read.
     pub(super) async fn read_settings(&self, source: &mut Source) -> Option<Archived> {
         let missing = self.plan.missing.iter().find(|it| it.database == SYSTEM);
         let read = match (self.plan.targets.get(SYSTEM), missing) {

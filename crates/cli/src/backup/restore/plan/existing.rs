@@ -78,7 +78,7 @@ impl<'a> Planner<'a, '_> {
         self.source.listed_by_others.iter().filter(is_left).map(doubt).collect()
     }
 
-    /// Judges a database that `--only-missing` leaves in the place of the saved database `id`.
+    /// Judges a database that `--only-missing` keeps instead of the saved database `id`.
     pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Doubt> {
         let present = self.present(name).filter(|it| self.is_stray(id, it))?;
         let takes_over = self.request.is_all()
