@@ -25,7 +25,7 @@ use quire_backup::inventory::{Inventory, Listed};
 use quire_backup::listing::{self, Found};
 use quire_backup::owner::{cluster_name, schedule_name};
 use quire_backup::retention::{NOT_REMOVED, Retention};
-use quire_backup::{Header, Place, PlaceError, blocking, is_sound};
+use quire_backup::{DestinationError, Header, Place, blocking, is_sound};
 
 /// Failed databases that the error of a run names. The log has all.
 const NAMED_MAX: usize = 10;
@@ -173,7 +173,7 @@ impl Run {
                 // One database must not cost the others their backups. But if the whole destination
                 // is down, they would only fail one by one.
                 Err(error) => {
-                    let is_down = error.is::<PlaceError>()
+                    let is_down = error.is::<DestinationError>()
                         && listing::databases(&self.destination).await.is_err();
                     let error = error.context(format!("database {name}"));
                     if is_down {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::threads::blocking;
 
 /// Time limit for looking at directories. A network disk may hang.
-const LOOK_MAX: Duration = Duration::from_secs(5);
+const STAT_MAX: Duration = Duration::from_secs(5);
 
 /// Returns a destination without repeated and final slashes, and without `.` parts.
 pub fn plain(text: &str) -> String {
@@ -33,13 +33,13 @@ pub async fn find_same(text: &str, others: Vec<String>) -> Vec<bool> {
         let is_same = |it: &String| plain(it) == text || own.is_some() && identity(it) == own;
         Ok(others.iter().map(is_same).collect())
     });
-    tokio::time::timeout(LOOK_MAX, compare).await.ok().and_then(Result::ok).unwrap_or(by_text)
+    tokio::time::timeout(STAT_MAX, compare).await.ok().and_then(Result::ok).unwrap_or(by_text)
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_place_has_one_plain_spelling() {
+    fn a_destination_has_one_plain_spelling() {
         for (text, plain) in [
             ("//x/./bk//", "/x/bk"),
             ("/", "/"),

@@ -19,7 +19,7 @@ use futures::stream::{self, BoxStream};
 use futures::{AsyncReadExt as _, StreamExt as _, TryStreamExt as _};
 use ring::digest::{SHA256, digest};
 
-use super::place::{Place, PlaceError};
+use super::place::{DestinationError, Place};
 use super::threads::blocking;
 
 pub const SUFFIX: &str = ".age";
@@ -285,11 +285,11 @@ pub(super) async fn read(file: &Place, size: u64, keys: &Identities) -> Result<P
     }
     let name = file.to_string();
     // A failure of the disk or the store passes through `age`, and must not be taken for damage.
-    let explain = move |error: io::Error| match error.downcast::<PlaceError>() {
+    let explain = move |error: io::Error| match error.downcast::<DestinationError>() {
         Ok(error) => error.into(),
         Err(error) => anyhow!("{name} is damaged or cut short ({error})"),
     };
-    let pass = |error: anyhow::Error| match error.downcast::<PlaceError>() {
+    let pass = |error: anyhow::Error| match error.downcast::<DestinationError>() {
         Ok(error) => io::Error::other(error),
         Err(error) => io::Error::other(error),
     };

@@ -5,7 +5,7 @@
 //! all its erasures, whether it is live, at the end of an archive, or in a backup.
 //!
 //! *Invariant*: an erasure cannot be undone, so only the state's own history counts. A staging
-//! cluster that writes to the same place erases nothing in production.
+//! cluster that writes to the same destination erases nothing in production.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -17,7 +17,7 @@ use rusqlite::Connection;
 use quire_base::{DatabaseId, DatabaseName, phrases};
 
 use crate::encryption::Identities;
-use crate::history::{self, Line, Origin, Survey};
+use crate::history::{self, Origin, Survey, Timeline};
 use crate::listing;
 use crate::{BackupReader, Header, Place};
 
@@ -28,7 +28,7 @@ const KEY_TABLE: &[u8] = b"tableev_keyev_key";
 const DAMAGED: [&str; 4] =
     [phrases::DAMAGED, "image is malformed", "malformed database schema", "is not a database"];
 
-/// A leader may merge files while they are read. This is the most listings of one line.
+/// A leader may merge files while they are read. This is the most listings of one timeline.
 const LISTINGS_MAX: usize = 4;
 
 /// True if these whole pages show that their database may have the table of the keys.
@@ -56,8 +56,8 @@ struct Source {
     id: DatabaseId,
     lineage: String,
     version: u64,
-    /// The name of its line, if it is from an archive.
-    line: Option<String>,
+    /// The name of its timeline, if it is from an archive.
+    timeline: Option<String>,
 }
 
 /// A database of a running cluster.
@@ -86,20 +86,20 @@ impl SavedState {
     pub fn of_backup(header: &Header) -> SavedState {
         let source = header.cluster.clone().zip(header.database_id).map(|(cluster, id)| {
             let lineage = header.lineage.clone().unwrap_or_else(|| format!("{cluster}-{id}"));
-            Source { cluster, id, lineage, version: header.version, line: None }
+            Source { cluster, id, lineage, version: header.version, timeline: None }
         });
         SavedState { name: header.database.clone(), source }
     }
 
-    pub fn of_line(line: &Line, version: u64) -> SavedState {
+    pub fn of_timeline(timeline: &Timeline, version: u64) -> SavedState {
         let source = Source {
-            cluster: line.cluster().to_owned(),
-            id: line.id(),
-            lineage: line.lineage(),
+            cluster: timeline.cluster().to_owned(),
+            id: timeline.id(),
+            lineage: timeline.lineage(),
             version,
-            line: Some(line.name.clone()),
+            timeline: Some(timeline.name.clone()),
         };
-        SavedState { name: line.database().to_owned(), source: Some(source) }
+        SavedState { name: timeline.database().to_owned(), source: Some(source) }
     }
 
     /// Returns the first database that it continues, as `CLUSTER-ID`.
@@ -154,47 +154,50 @@ impl SavedState {
         }
 
         let ends = self.ends_in(survey, own, read);
-        for line in &ends {
-            let found = self.read_end((*line).clone(), keys, directory).await;
-            subjects.extend(found.with_context(|| format!("the end of the line {}", line.name))?);
+        for timeline in &ends {
+            let found = self.read_end((*timeline).clone(), keys, directory).await;
+            subjects.extend(
+                found.with_context(|| format!("the end of the timeline {}", timeline.name))?,
+            );
         }
-        Ok(ends.iter().any(|line| !line.is_off()))
+        Ok(ends.iter().any(|timeline| !timeline.is_off()))
     }
 
-    /// Returns the last line of the database itself in each cluster, and the last line of the
-    /// databases that have replaced it. Each of those has got the erasures of the one before it.
-    fn ends_in<'a>(&self, survey: &'a Survey, own: &str, read: &[DatabaseId]) -> Vec<&'a Line> {
-        let mut lines = Vec::from_iter(&survey.lines);
-        lines.retain(|it| it.cluster() != own || !read.contains(&it.id()));
-        lines.retain(|it| it.last_version() > 0);
+    /// Returns the last timeline of the database itself in each cluster, and the last timeline of
+    /// the databases that have replaced it. Each has got the erasures of the one before it.
+    fn ends_in<'a>(&self, survey: &'a Survey, own: &str, read: &[DatabaseId]) -> Vec<&'a Timeline> {
+        let mut timelines = Vec::from_iter(&survey.lines);
+        timelines.retain(|it| it.cluster() != own || !read.contains(&it.id()));
+        timelines.retain(|it| it.last_version() > 0);
         let Some(source) = &self.source else {
-            lines.retain(|it| it.cluster() == own && it.database() == self.name);
-            return Vec::from_iter(lines.pop());
+            timelines.retain(|it| it.cluster() == own && it.database() == self.name);
+            return Vec::from_iter(timelines.pop());
         };
 
         let mut same = BTreeMap::new();
         let mut heirs = Vec::new();
-        for line in lines {
-            let cluster = line.cluster();
-            let is_other_copy =
-                line.is_fork() && source.line.as_ref().is_some_and(|it| *it != line.name);
-            let has_same_ids = cluster == source.cluster || line.descends_from(&source.cluster);
+        for timeline in timelines {
+            let cluster = timeline.cluster();
+            let is_other_copy = timeline.is_fork()
+                && source.timeline.as_ref().is_some_and(|it| *it != timeline.name);
+            let has_same_ids = cluster == source.cluster || timeline.descends_from(&source.cluster);
             let is_heir = if has_same_ids {
-                let has_taken_over = line.database() == self.name
-                    && line.origin() == Some(Origin::Imported)
-                    && line.lineage() == format!("{cluster}-{}", line.id());
-                line.id() > source.id && (line.lineage() == source.lineage || has_taken_over)
+                let has_taken_over = timeline.database() == self.name
+                    && timeline.origin() == Some(Origin::Imported)
+                    && timeline.lineage() == format!("{cluster}-{}", timeline.id());
+                timeline.id() > source.id
+                    && (timeline.lineage() == source.lineage || has_taken_over)
             } else {
-                let has_yielded = |it: &Line| {
+                let has_yielded = |it: &Timeline| {
                     it.cluster() == source.cluster && it.succeeded_ms(cluster).is_some()
                 };
-                line.lineage() == source.lineage
+                timeline.lineage() == source.lineage
                     && (cluster == own || survey.lines.iter().any(has_yielded))
             };
-            if has_same_ids && line.id() == source.id && !is_other_copy {
-                same.insert(cluster, line);
+            if has_same_ids && timeline.id() == source.id && !is_other_copy {
+                same.insert(cluster, timeline);
             } else if is_heir && !is_other_copy {
-                heirs.push(line);
+                heirs.push(timeline);
             }
         }
         same.into_values().chain(heirs.into_iter().max_by_key(|it| it.end_ms())).collect()
@@ -202,30 +205,34 @@ impl SavedState {
 
     async fn read_end(
         &self,
-        mut line: Line,
+        mut timeline: Timeline,
         keys: &Identities,
         directory: &Path,
     ) -> Result<Vec<String>> {
         let mut listings = 0;
         loop {
             // The survey may be from before the last commits.
-            line.list_again().await?;
+            timeline.list_again().await?;
             listings += 1;
-            let version = line.last_version();
-            if self.source.as_ref().is_some_and(|it| it.has(line.cluster(), line.id(), version)) {
+            let version = timeline.last_version();
+            if self
+                .source
+                .as_ref()
+                .is_some_and(|it| it.has(timeline.cluster(), timeline.id(), version))
+            {
                 return Ok(Vec::new());
             }
-            match history::rebuild(&line, version, keys, directory).await {
+            match history::rebuild(&timeline, version, keys, directory).await {
                 Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => {}
                 rebuilt => return erased_in(rebuilt?.file.path()),
             }
         }
     }
 
-    /// Adds the erasures of this database's last backup in `place`, if that is a later one.
+    /// Adds the erasures of this database's last backup in `destination`, if that is a later one.
     pub async fn read_backed_up(
         &self,
-        place: &Place,
+        destination: &Place,
         (keys, directory): (&Identities, &Path),
         subjects: &mut Vec<String>,
     ) -> Result<()> {
@@ -236,7 +243,7 @@ impl SavedState {
                     && (it.id, it.version) > (source.id, source.version)
             })
         };
-        let found = listing::survey(place, &DatabaseName::new(&self.name)?).await?;
+        let found = listing::survey(destination, &DatabaseName::new(&self.name)?).await?;
         let Some(last) = found.iter().rfind(|it| it.header.as_ref().is_ok_and(is_later)) else {
             return Ok(());
         };
@@ -290,7 +297,7 @@ pub fn erase_in(file: &Path, subjects: &[String]) -> Result<()> {
 }
 
 /// Returns the directory of backups that has `file`, if it has the name of such a backup.
-pub fn place_of_backup(file: &Place) -> Option<Place> {
+pub fn destination_of_backup(file: &Place) -> Option<Place> {
     listing::parse_name(file.to_string().rsplit('/').next()?)?;
     file.parent()?.parent()
 }

@@ -14,7 +14,7 @@ use quire_store::pages::page_hash;
 
 use super::encryption::{self, Identities, KeyError, Pieces, Recipients};
 use super::format::{self, COMPRESSED_BYTES_MAX, FRAME_BYTES, Frame, HEADER_BYTES_MAX, Header};
-use super::place::{Place, PlaceError, Upload};
+use super::place::{DestinationError, Place, Upload};
 use super::stream::{BackupDecoder, BackupEncoder};
 use super::threads::blocking;
 
@@ -59,7 +59,7 @@ pub(super) async fn write_with(
     };
     match verified {
         // Nothing says that the file is damaged, and it may be the only backup.
-        Err(error) if error.is::<PlaceError>() => {
+        Err(error) if error.is::<DestinationError>() => {
             Err(error).context("the backup is written, but it cannot be read back")
         }
         Err(error) => match file.remove().await {
@@ -78,8 +78,8 @@ pub fn is_sound(file: &Place) -> BoxFuture<'_, Result<bool>> {
         {
             Ok(_) => Ok(true),
             Err(error) if error.is::<KeyError>() => Ok(true),
-            Err(error) if PlaceError::is_missing(&error) => Ok(false),
-            Err(error) if error.is::<PlaceError>() => Err(error),
+            Err(error) if DestinationError::is_missing(&error) => Ok(false),
+            Err(error) if error.is::<DestinationError>() => Err(error),
             Err(error) => {
                 let error = format!("{error:#}");
                 tracing::warn!(target: "quire::backup::file", error, "a backup is damaged, and does not count");

@@ -81,8 +81,8 @@ impl Inventory {
     }
 
     /// Replaces the list of the same cluster and set, unless that is a later one.
-    pub async fn write(&self, place: &Place) -> Result<()> {
-        let file = place.join(DIRECTORY).join(&self.file_name());
+    pub async fn write(&self, destination: &Place) -> Result<()> {
+        let file = destination.join(DIRECTORY).join(&self.file_name());
         if let Some(bytes) = file.size().await?
             && Inventory::read(&file, bytes).await.is_ok_and(|it| it.log_index > self.log_index)
         {
@@ -91,9 +91,9 @@ impl Inventory {
         file.put(serde_json::to_vec(self)?).await.context("cannot write the list of databases")
     }
 
-    /// Returns each list of the place or why it cannot be read, after its cluster.
-    pub async fn read_all(place: &Place) -> Result<Vec<(String, Result<Inventory>)>> {
-        let directory = place.join(DIRECTORY);
+    /// Returns each list of the destination or why it cannot be read, after its cluster.
+    pub async fn read_all(destination: &Place) -> Result<Vec<(String, Result<Inventory>)>> {
+        let directory = destination.join(DIRECTORY);
         let mut all = Vec::new();
         for entry in directory.list().await? {
             let name = entry.name.strip_suffix(SUFFIX).and_then(|it| it.split_once('-'));

@@ -15,7 +15,7 @@ use quire_base::DatabaseName;
 
 use super::encryption::{self, Pieces, Recipients};
 use super::format::Header;
-use super::place::{Place, PlaceError};
+use super::place::{DestinationError, Place};
 
 use super::threads::blocking;
 
@@ -76,7 +76,7 @@ pub fn survey<'a>(
         let mut found: Vec<Found> =
             futures::stream::iter(reads).buffered(READS_MAX).collect().await;
         // Another cluster may have removed one of its backups meanwhile. A broken link has no bytes.
-        let is_gone = |it: &Found| it.header.as_ref().is_err_and(PlaceError::is_missing);
+        let is_gone = |it: &Found| it.header.as_ref().is_err_and(DestinationError::is_missing);
         found.retain(|it| it.backup.bytes == 0 || !is_gone(it));
         Ok(found)
     })

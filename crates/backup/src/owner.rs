@@ -59,10 +59,9 @@ impl Header {
     /// unnamed backup is of that cluster either. `earlier` has the oldest backup first.
     pub(super) fn find_foreign(&self, earlier: &[&Header]) -> Option<String> {
         // What an earlier header has recorded still holds. It cannot be found again later, because
-        // the growing version of this database makes any unnamed backup look like an earlier state
-        // of it.
+        // the growing version of this database makes any unnamed backup look like its past.
         let own = earlier.iter().copied().filter(|it| it.cluster == self.cluster).chain([self]);
-        let noted = own.filter_map(|it| it.foreign_until.clone()).max();
+        let recorded = own.filter_map(|it| it.foreign_until.clone()).max();
 
         // Where a second cluster writes, an unnamed backup may be that one's, whatever its version.
         let is_shared = earlier.iter().any(|it| it.cluster.is_some() && it.cluster != self.cluster);
@@ -70,11 +69,11 @@ impl Header {
         for backup in earlier.iter().rev() {
             let is_foreign = backup.cluster.is_none() && (is_shared || !backup.may_precede(later));
             if is_foreign {
-                return noted.max(Some(backup.taken.clone()));
+                return recorded.max(Some(backup.taken.clone()));
             }
             later = backup;
         }
-        noted
+        recorded
     }
 }
 

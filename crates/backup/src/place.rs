@@ -40,15 +40,15 @@ const PARTIAL_AGE_MAX: Duration = Duration::from_secs(3600);
 /// Failure of a disk or a store. It says nothing about the content of a file.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
-pub struct PlaceError {
+pub struct DestinationError {
     text: String,
     is_missing: bool,
 }
 
-impl PlaceError {
+impl DestinationError {
     /// True when `error` says that a file does not exist.
     pub(super) fn is_missing(error: &anyhow::Error) -> bool {
-        error.downcast_ref().is_some_and(|it: &PlaceError| it.is_missing)
+        error.downcast_ref().is_some_and(|it: &DestinationError| it.is_missing)
     }
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Entry {
 
 /// A file that is being written.
 pub(super) struct Upload {
-    place: Place,
+    file: Place,
     sink: Sink,
     may_replace: bool,
 }
@@ -121,7 +121,7 @@ impl Place {
             let clients = Clients::of(bucket).await.map_err(|error| anyhow!("{text}: {error}"))?;
             let Clients { hasty, patient } = clients;
             let inside = key.clone().join(".quire-probe");
-            let place = Place::Bucket { store: patient, bucket: bucket.to_owned(), key };
+            let parsed = Place::Bucket { store: patient, bucket: bucket.to_owned(), key };
             // A wrong address or missing credentials must show at once. Any answer will do.
             let contact = async {
                 match hasty.head(&inside).await {
@@ -129,8 +129,8 @@ impl Place {
                     _ => Ok(()),
                 }
             };
-            place.within(contact).await?;
-            Ok(place)
+            parsed.within(contact).await?;
+            Ok(parsed)
         })
     }
 
@@ -178,7 +178,7 @@ impl Place {
             }
             Err(_) => (format!("{self} does not answer"), false),
         };
-        Err(PlaceError { text, is_missing }.into())
+        Err(DestinationError { text, is_missing }.into())
     }
 
     async fn on_disk<T: Send + 'static>(
@@ -268,7 +268,8 @@ impl Place {
             Place::Local { path, .. } => self.on_disk(path, |path| fs::remove_file(path)).await,
             Place::Bucket { store, key, .. } => self.within(store.delete(key)).await,
         };
-        removed.or_else(|error| if PlaceError::is_missing(&error) { Ok(()) } else { Err(error) })
+        removed
+            .or_else(|error| if DestinationError::is_missing(&error) { Ok(()) } else { Err(error) })
     }
 
     /// Removes this directory, if it is empty. A bucket has no empty directories.
@@ -310,7 +311,7 @@ impl Place {
                 Sink::Bucket(WriteMultipart::new_with_chunk_size(upload, UPLOAD_PART_BYTES))
             }
         };
-        Ok(Upload { place: self.clone(), sink, may_replace: true })
+        Ok(Upload { file: self.clone(), sink, may_replace: true })
     }
 }
 
@@ -324,10 +325,10 @@ impl Upload {
         match &mut self.sink {
             Sink::Local(file, _) => {
                 let file = file.clone();
-                self.place.within(blocking(move || file.as_file().write_all(&bytes))).await
+                self.file.within(blocking(move || file.as_file().write_all(&bytes))).await
             }
             Sink::Bucket(parts) => {
-                self.place.within(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
+                self.file.within(parts.wait_for_capacity(UPLOAD_PARTS_MAX)).await?;
                 parts.put(bytes.into());
                 Ok(())
             }
@@ -343,16 +344,16 @@ impl Upload {
                     let file = Arc::into_inner(file).ok_or(io::ErrorKind::ResourceBusy)?;
                     finish_partial(file, path, may_replace)
                 };
-                self.place.on_disk(&path, finish).await
+                self.file.on_disk(&path, finish).await
             }
-            Sink::Bucket(parts) => self.place.within(parts.finish()).await.map(drop),
+            Sink::Bucket(parts) => self.file.within(parts.finish()).await.map(drop),
         }
     }
 
     /// Removes what was written. An error is ignored, because the file has no name yet.
     pub(super) async fn abort(self) {
         if let Sink::Bucket(parts) = self.sink {
-            let _ = self.place.within(parts.abort()).await;
+            let _ = self.file.within(parts.abort()).await;
         }
     }
 }

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 
 use super::file::is_sound;
 use super::format::Header;
-use super::place::PlaceError;
+use super::place::DestinationError;
 use crate::listing::Found;
 
 /// Start of the error of a retention. The new backup is good in spite of this error.
@@ -38,8 +38,7 @@ impl Retention {
     pub fn since(self, since: SystemTime, newest: &Header, earlier: &[Found]) -> Retention {
         let own = earlier.iter().filter(|it| it.header.as_ref().is_ok_and(|it| newest.owns(it)));
         let later = own.filter(|it| it.backup.taken >= since).count() as u64;
-        // Two more stay: `newest`, and the last one before `since`, which has the state of that
-        // time.
+        // Two more stay: `newest`, and the last one before `since`, which has that time's state.
         Retention { keep: self.keep.min(later + 2), ..self }
     }
 
@@ -53,8 +52,7 @@ impl Retention {
     async fn remove_surplus(self, newest: &Header, earlier: Vec<Found>) -> Result<usize> {
         let predecessors = predecessors(newest, &earlier);
 
-        // Only these may be removed. Any other may be the last backup of another cluster or
-        // schedule.
+        // Only these may be removed. Another may be the last backup of some cluster or schedule.
         let mut own = Vec::new();
         let mut foreign = 0;
         let mut unread = None;
@@ -65,7 +63,7 @@ impl Retention {
                 Ok(header) if newest.owns(&header) => own.push(backup.file),
                 _ if self.of_any_cluster => own.push(backup.file),
                 Ok(header) if predecessors.contains(header.cluster_or_unnamed()) => {}
-                Err(error) if error.is::<PlaceError>() => unread = Some(error),
+                Err(error) if error.is::<DestinationError>() => unread = Some(error),
                 _ => foreign += 1,
             }
         }

@@ -7,8 +7,8 @@
 //! 3. [`Archiver::copy_commits`] calls [`Archiver::catch_up`] once a second. That has the cursor
 //!    fill a batch from the log, and [`Archiver::append`] writes the batch as a segment.
 //!
-//! *Invariant*: the log is released only up to commits that were read back. A line that has lost
-//! files is followed by a new one, and the names of that one say that there is a gap.
+//! *Invariant*: the log is released only up to commits that were read back. A timeline that has
+//! lost files is followed by a new one, and the names of that one say that there is a gap.
 
 use std::time::Duration;
 
@@ -149,18 +149,18 @@ impl Archiver {
             };
             let run = Run::begin(&listed, link, self.upkeep.now_ms(), tenure.random);
             // A leader that was deposed during a pause would take the files of its successor for
-            // another history, and begin a second line beside them.
+            // another history, and begin a second timeline beside them.
             member.confirm_by_quorum().await?;
-            self.upkeep.note_gaps(listed.gaps());
+            self.upkeep.record_gaps(listed.gaps());
             state.send_modify(|state| state.version = None);
 
             // Go on after the last segment if that is possible. Otherwise a backup comes first.
             let open = match (link, end) {
-                (Link::Continues(_), Some(end)) => Some(self.resume_line(&run, &listed, end)),
-                _ => self.begin_line(&run).await?,
+                (Link::Continues(_), Some(end)) => Some(self.resume_timeline(&run, &listed, end)),
+                _ => self.begin_timeline(&run).await?,
             };
             if matches!(link, Link::Gap(_)) {
-                self.upkeep.note_gaps(vec![run.id]);
+                self.upkeep.record_gaps(vec![run.id]);
             }
             let Some(open) = open else { break };
             self.upkeep.note_start().await?;
@@ -195,7 +195,7 @@ impl Archiver {
             return Ok(Link::Continues(end.run));
         }
 
-        // A new line begins. If commits are missing before it, its names must say so, or an
+        // A new timeline begins. If commits are missing before it, its names must say so, or an
         // operator would take the archive as complete.
         let has_damaged_end = end.is_none() && listed.has_segments();
         let has_lost_end = archives::has_started(member, archive, &self.upkeep.cluster()?).await?;
@@ -214,7 +214,7 @@ impl Archiver {
         member.catalog().by_id(archive.id).is_some_and(|store| store.applied().version > 0)
     }
 
-    /// Returns the run that the line after `run` replaces. Later runs are another cluster's.
+    /// Returns the run that the timeline after `run` replaces. Later runs are another cluster's.
     async fn replaced_run(&self, directory: &Place, run: &Run) -> Result<u64> {
         let last_run = self.upkeep.storage.list(directory).await?.last_run();
         let is_empty = last_run == 0;
@@ -222,7 +222,7 @@ impl Archiver {
     }
 
     /// Goes on after the last segment of an earlier run.
-    fn resume_line(&self, run: &Run, listed: &Directory, end: End) -> OpenRun {
+    fn resume_timeline(&self, run: &Run, listed: &Directory, end: End) -> OpenRun {
         let End { position, database, file, .. } = end;
         let condition = Condition::of(run, listed);
         self.upkeep.state.send_modify(|state| {
@@ -243,8 +243,8 @@ impl Archiver {
         }
     }
 
-    /// Begins a line with a backup and an empty segment. Returns `None` if the database is gone.
-    async fn begin_line(&self, run: &Run) -> Result<Option<OpenRun>> {
+    /// Begins a timeline with a backup and an empty segment. `None` if the database is gone.
+    async fn begin_timeline(&self, run: &Run) -> Result<Option<OpenRun>> {
         let Upkeep { archive, state, storage, .. } = &self.upkeep;
         state.send_modify(|state| state.has_backup = false);
 
@@ -321,7 +321,7 @@ impl Archiver {
             }
 
             if state.borrow().error.is_some() {
-                storage.note_recovery();
+                storage.wake_failed_archives();
             }
 
             // The archive has every commit that the cursor has passed. Release that part of the
@@ -477,7 +477,7 @@ impl Archiver {
             return Ok(Some(ending));
         }
 
-        open.cursor.note_complete();
+        open.cursor.mark_complete();
         open.page_use = open.page_use.or(goal.page_use);
         if is_renamed {
             // The log had no time for this rename, so the new name holds from now on.
@@ -644,7 +644,7 @@ impl Archiver {
         Ok(())
     }
 
-    /// Ends the line of a database that was dropped or replaced at `dropped_ms`.
+    /// Ends the timeline of a database that was dropped or replaced at `dropped_ms`.
     async fn append_last(
         &self,
         open: &mut OpenRun,
@@ -689,13 +689,13 @@ impl Archiver {
             return Ok(());
         }
         let missing = open.writer.missing_file().await?;
-        storage.note_last_file(missing.is_none());
+        storage.record_last_file(missing.is_none());
         let Some(file) = missing else { return Ok(()) };
 
         // If the storage is not mounted, this fails, and the commits stay in the log.
         self.upkeep.checked_directory().await?;
 
-        // The check after this round decides whether a new line must begin.
+        // The check after this round decides whether a new timeline must begin.
         tracing::warn!(database = self.upkeep.archive.database, file, "an archive has lost a file");
         ask(&self.upkeep.state, ArchiveState::ask_for_check);
         Ok(())

@@ -11,14 +11,14 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::requests::{REPLAY_MAX, ReplayTurn, lines_of};
+use super::requests::{REPLAY_MAX, ReplayTurn, timelines_of};
 pub(crate) use super::rows::ChangeKind;
 use super::rows::{self, Room, TableChange};
 use super::status;
 use super::waiting::{flush_all, listed};
 use crate::member::archives::Archive;
 use crate::member::{Failure, Member};
-use quire_backup::history::{Line, Step, Walk, is_outdated, version_near};
+use quire_backup::history::{Step, Timeline, Walk, is_outdated, version_near};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseName;
 
@@ -113,8 +113,12 @@ pub(crate) async fn list(
         // The archiver has merged some of the listed files.
         found = read(member, archive, wanted, filter).await;
     }
-    let noted = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
-    Ok(Listing { archive: Some(health(member, archive)), version, ..found.unwrap_or_else(noted) })
+    let with_note = |error| Listing { note: Some(format!("{error:#}")), ..Listing::default() };
+    Ok(Listing {
+        archive: Some(health(member, archive)),
+        version,
+        ..found.unwrap_or_else(with_note)
+    })
 }
 
 fn health(member: &Member, archive: &Archive) -> ArchiveHealth {
@@ -132,34 +136,36 @@ async fn read(
     filter: Option<&Filter>,
 ) -> Result<Listing> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
-    let lines = lines_of(archive, &cluster).await?;
+    let timelines = timelines_of(archive, &cluster).await?;
 
     let turn = ReplayTurn::wait(member).await.context(TOO_SLOW)?;
     let data_dir = member.config().data_dir.clone();
     let filter = filter.cloned();
     let work = move || async move {
-        timeout(REPLAY_MAX, replay(&lines, wanted, filter.as_ref(), &data_dir)).await
+        timeout(REPLAY_MAX, replay(&timelines, wanted, filter.as_ref(), &data_dir)).await
     };
     turn.run(work).await?.ok().context(TOO_SLOW)?
 }
 
 async fn replay(
-    lines: &[Line],
+    timelines: &[Timeline],
     wanted: Wanted,
     filter: Option<&Filter>,
     data_dir: &Path,
 ) -> Result<Listing> {
     let last = match wanted {
-        Wanted::Until(version) => Walk::newest(lines, version),
-        Wanted::Around { ms } => Walk::newest(lines, version_near(lines, ms).unwrap_or(u64::MAX)),
+        Wanted::Until(version) => Walk::newest(timelines, version),
+        Wanted::Around { ms } => {
+            Walk::newest(timelines, version_near(timelines, ms).unwrap_or(u64::MAX))
+        }
         Wanted::RowsOf(version) => Some(version),
     };
     let Some(last) = last else { return Ok(Listing::default()) };
     if let Some(filter) = filter {
-        return search(lines, last, filter, data_dir).await;
+        return search(timelines, last, filter, data_dir).await;
     }
     let wants_rows = matches!(wanted, Wanted::RowsOf(_));
-    let walk = Walk::plan(lines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
+    let walk = Walk::plan(timelines, last, if wants_rows { 1 } else { COMMITS_MAX }).await?;
 
     let began = Instant::now();
     let mut commits = Vec::new();
@@ -175,7 +181,7 @@ async fn replay(
     walk.run(&quire_backup::scratch::directory(Some(data_dir)), &mut visit).await?;
 
     commits.reverse();
-    let next = commits.last().and_then(|oldest| Walk::newest(lines, oldest.version - 1));
+    let next = commits.last().and_then(|oldest| Walk::newest(timelines, oldest.version - 1));
     Ok(Listing { commits, next, ..Listing::default() })
 }
 
@@ -184,7 +190,12 @@ async fn replay(
 /// A walk runs forwards, so the search goes back in stretches. These grow, because a table with few
 /// commits needs long ones, and a busy table must not get them. When the time is up, the listing's
 /// `next` says where to go on.
-async fn search(lines: &[Line], last: u64, filter: &Filter, data_dir: &Path) -> Result<Listing> {
+async fn search(
+    timelines: &[Timeline],
+    last: u64,
+    filter: &Filter,
+    data_dir: &Path,
+) -> Result<Listing> {
     let began = Instant::now();
     let scratch = quire_backup::scratch::directory(Some(data_dir));
     let mut listing = Listing { next: Some(last), ..Listing::default() };
@@ -204,7 +215,8 @@ async fn search(lines: &[Line], last: u64, filter: &Filter, data_dir: &Path) -> 
             Ok(())
         };
         let stretch = async {
-            let walk = Walk::plan(lines, end, COMMITS_MAX).await?.of_table(&filter.table, length);
+            let walk =
+                Walk::plan(timelines, end, COMMITS_MAX).await?.of_table(&filter.table, length);
             walk.run(&scratch, &mut visit).await?;
             anyhow::Ok(walk.start())
         };
@@ -215,7 +227,7 @@ async fn search(lines: &[Line], last: u64, filter: &Filter, data_dir: &Path) -> 
             Err(error) => return Err(error),
         };
         listing.commits.extend(found.into_iter().rev());
-        listing.next = Walk::newest(lines, start);
+        listing.next = Walk::newest(timelines, start);
         length = Some((end - start).saturating_mul(SEARCH_GROWTH));
     }
 

@@ -200,7 +200,7 @@ impl Cursor {
     }
 
     /// Records that the archive has all commits so far, whatever was skipped.
-    pub(super) fn note_complete(&mut self) {
+    pub(super) fn mark_complete(&mut self) {
         self.has_skipped = false;
         self.may_lack_commits = false;
     }

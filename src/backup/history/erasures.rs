@@ -7,13 +7,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 
 use super::requests::ReplayTurn;
-use super::waiting::LOOK;
+use super::waiting::POLL_EVERY;
 use crate::member::Member;
 use crate::member::archives::Archive;
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
 use quire_backup::erasures::SavedState;
-use quire_backup::history::{Directory, Line, Survey, directory_of};
+use quire_backup::history::{Directory, Survey, Timeline, directory_of};
 use quire_backup::owner::cluster_name;
 use quire_base::DatabaseId;
 
@@ -32,8 +32,13 @@ pub(crate) async fn read(
     if let Some(last) = archives.last().filter(|it| member.catalog().by_id(it.id).is_none()) {
         let directory = directory_of(&Place::parse(&last.destination).await?, &cluster, last.id);
         let ended = async {
-            while !Directory::list(directory.clone()).await?.lines().iter().any(Line::is_dropped) {
-                tokio::time::sleep(LOOK).await;
+            while !Directory::list(directory.clone())
+                .await?
+                .timelines()
+                .iter()
+                .any(Timeline::is_dropped)
+            {
+                tokio::time::sleep(POLL_EVERY).await;
             }
             anyhow::Ok(())
         };

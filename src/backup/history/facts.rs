@@ -3,8 +3,8 @@
 //! it.
 //!
 //! *Invariant*: the file is written only when its content has changed, or a quarter of the shortest
-//! kept time has passed. So a bucket that removes files by their age spares it, and idleness costs
-//! little.
+//! retention period has passed. So a bucket that removes files by their age spares it, and idleness
+//! costs little.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use crate::member::archives::{self, Archive, EVERY_MIN};
 use crate::member::gate_commits::Proof;
 use crate::member::{ArchiveState, Failure, Member, naming, origins};
 use quire_backup::Place;
-use quire_backup::history::{Ancestor, Facts, Predecessor, check_mark};
+use quire_backup::history::{Ancestor, Manifest, Predecessor, check_mark};
 use quire_backup::owner::{UNNAMED, cluster_name};
 use quire_base::{DatabaseId, DatabaseName, millis};
 use quire_store::log::LogId;
 
-/// Pause after an error, and the same for a place that the cluster has left.
+/// Pause after an error, and the same for a destination that the cluster has left.
 const RETRY: Duration = Duration::from_secs(1);
 const RETRY_AFTER_LEAVING: Duration = Duration::from_secs(10);
 
@@ -41,19 +41,19 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// An archive with this lag counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(10);
 
-/// Longest wait for a change to reach the places, and the pause between two checks.
+/// Longest wait for a change to reach the destinations, and the pause between two checks.
 const WRITING_MAX: Duration = Duration::from_secs(3);
-const WRITING_LOOK: Duration = Duration::from_millis(50);
+const WRITING_POLL: Duration = Duration::from_millis(50);
 
-/// What the task of one place must write.
+/// What the task of one destination must write.
 #[derive(Clone, PartialEq)]
 struct Wanted {
-    facts: Facts,
+    manifest: Manifest,
     /// The shortest time that is kept there. `None` after the last archive was turned off.
     keep_ms: Option<u64>,
-    /// It grows when an archive is turned on, which may be in an emptied place.
+    /// It grows when an archive is turned on, which may be at an emptied destination.
     since: u64,
-    /// Time of the last gap. A place that has lost other files may have lost the newest facts too.
+    /// Time of the last gap. A destination that has lost other files may lack the last manifest.
     gap_ms: Option<u64>,
     /// True while an archive there is stuck. A restore must learn soon what that one lacks.
     has_stuck: bool,
@@ -61,12 +61,12 @@ struct Wanted {
     every: Option<Duration>,
 }
 
-/// What the last write of a place has found.
+/// What the last write of a destination has found.
 #[derive(Default)]
 struct Outcome {
     error: Option<String>,
     /// The last time at which another copy of the cluster wrote there, or 0.
-    rival_ms: u64,
+    other_copy_ms: u64,
 }
 
 struct Publisher {
@@ -81,11 +81,11 @@ struct Publisher {
 /// What one leader has seen in its term.
 struct Term {
     tenure: Tenure,
-    facts: Facts,
-    /// The state of the catalog and of the node's own database that `facts` has.
+    manifest: Manifest,
+    /// The state of the catalog and of the node's own database that `manifest` has.
     catalog: Option<(Option<LogId>, usize)>,
     system_version: Option<u64>,
-    /// By destination. That of a place that was left stays, until it has written that.
+    /// By destination. That of a destination that was left stays, until it has written that.
     publishers: BTreeMap<String, Publisher>,
 }
 
@@ -93,8 +93,8 @@ struct Term {
 pub(super) struct Keeper(Option<Term>);
 
 impl Keeper {
-    /// Records the changes since the last call. It does not wait for any place. `term` is that in
-    /// which this member leads.
+    /// Records the changes since the last call. It does not wait for any destination. `term` is
+    /// that in which this member leads.
     pub(super) async fn follow(
         &mut self,
         member: &Arc<Member>,
@@ -115,7 +115,7 @@ impl Keeper {
         };
         let term = self.0.get_or_insert_with(|| Term {
             tenure,
-            facts: Facts::new(&cluster),
+            manifest: Manifest::new(&cluster),
             catalog: None,
             system_version: None,
             publishers: BTreeMap::new(),
@@ -132,16 +132,18 @@ impl Keeper {
         self.0.as_ref().map(|it| it.tenure)
     }
 
-    /// True when another copy of the cluster has written its facts to a place within the kept time.
+    /// True when another copy of the cluster has written its manifest to a destination within the
+    /// retention period.
     pub(super) fn has_rival(&self) -> bool {
         let Some(term) = &self.0 else { return false };
         term.publishers.values().any(|publisher| {
             let Some(keep_ms) = publisher.wanted.borrow().keep_ms else { return false };
-            publisher.outcome.lock().rival_ms > term.facts.written_ms.saturating_sub(keep_ms)
+            publisher.outcome.lock().other_copy_ms
+                > term.manifest.written_ms.saturating_sub(keep_ms)
         })
     }
 
-    /// True when the facts cannot be written to a place that is in use.
+    /// True when the manifest cannot be written to a destination that is in use.
     pub(super) fn is_failing(&self) -> bool {
         let mut publishers = self.0.iter().flat_map(|term| term.publishers.values());
         publishers
@@ -157,14 +159,14 @@ impl Term {
             self.list_databases(member, now_ms).await?;
             self.catalog = catalog;
         }
-        self.facts.written_ms = now_ms;
+        self.manifest.written_ms = now_ms;
 
-        for known in self.facts.databases.iter_mut().filter(|it| it.is_empty) {
+        for known in self.manifest.databases.iter_mut().filter(|it| it.is_empty) {
             if let Some(store) = member.catalog().by_id(known.id) {
                 known.is_empty = store.applied().version == 0;
             }
         }
-        for known in self.facts.databases.iter_mut().filter(|it| it.is_unwritten) {
+        for known in self.manifest.databases.iter_mut().filter(|it| it.is_unwritten) {
             if let Some(store) = member.catalog().by_id(known.id) {
                 let version = store.applied().version;
                 known.is_unwritten = Proof::read(member).await?.covers(known.id, version);
@@ -182,14 +184,15 @@ impl Term {
                 present.insert(store.id(), name.to_string());
             }
         }
-        let first_new = present.keys().find(|id| self.facts.database(**id).is_none());
+        let first_new = present.keys().find(|id| self.manifest.database(**id).is_none());
         let mut imports = match first_new {
             Some(id) => origins::from_id(member, *id).await?,
             None => BTreeMap::new(),
         };
 
-        let new = self.facts.observe(present, now_ms);
-        for known in self.facts.databases.iter_mut().filter(|it| new.binary_search(&it.id).is_ok())
+        let new = self.manifest.observe(present, now_ms);
+        for known in
+            self.manifest.databases.iter_mut().filter(|it| new.binary_search(&it.id).is_ok())
         {
             let id = known.id;
             let provenance = Provenance::from_record(member, id, imports.remove(&id)).await;
@@ -209,54 +212,54 @@ impl Term {
         }
 
         let mut clusters = naming::clusters(member).await?;
-        if clusters.iter().all(|(cluster, _)| *cluster != self.facts.cluster) {
-            naming::note_cluster(member, &self.facts.cluster, self.facts.written_ms).await?;
+        if clusters.iter().all(|(cluster, _)| *cluster != self.manifest.cluster) {
+            naming::note_cluster(member, &self.manifest.cluster, self.manifest.written_ms).await?;
             clusters = naming::clusters(member).await?;
         }
         let ancestor =
             |two: &[(String, u64)]| Ancestor { cluster: two[0].0.clone(), until_ms: two[1].1 };
         let earlier = clusters.windows(2).map(ancestor);
-        self.facts.recovered_from =
-            earlier.take_while(|it| it.cluster != self.facts.cluster).collect();
-        self.facts.leaders = self.tenure.note(member, &self.facts.cluster).await?;
-        self.facts.name = naming::name(member).await?;
-        self.facts.restored_from = naming::predecessors(member).await?;
+        self.manifest.recovered_from =
+            earlier.take_while(|it| it.cluster != self.manifest.cluster).collect();
+        self.manifest.leaders = self.tenure.note(member, &self.manifest.cluster).await?;
+        self.manifest.name = naming::name(member).await?;
+        self.manifest.restored_from = naming::predecessors(member).await?;
         self.system_version = version;
         Ok(())
     }
 
-    /// Gives the facts to the task of each place.
+    /// Gives the manifest to the task of each destination.
     async fn publish(&mut self, member: &Member, all: &[Archive]) {
         let states = member.archiving().states.lock().clone();
         // The index is read last, so it covers all that the manifest says. A member that has
         // applied entries of its successor must not claim them.
         let applied = member.core().applied_index().unwrap_or(0);
-        if self.facts.next_index != applied + 1 {
+        if self.manifest.next_index != applied + 1 {
             match read_entry(member, applied).await {
                 Some(entry) if entry.id.term > self.tenure.term => return,
-                Some(_) => self.facts.next_index = applied + 1,
+                Some(_) => self.manifest.next_index = applied + 1,
                 None => {}
             }
         }
 
-        let mut places: BTreeMap<String, Wanted> = BTreeMap::new();
-        let left = || Wanted::without_archives(self.facts.clone());
+        let mut destinations: BTreeMap<String, Wanted> = BTreeMap::new();
+        let left = || Wanted::without_archives(self.manifest.clone());
         for archive in all {
-            let wanted = places.entry(archive.destination.clone()).or_insert_with(left);
+            let wanted = destinations.entry(archive.destination.clone()).or_insert_with(left);
             wanted.add(archive);
             if let Some(state) = states.get(&(archive.id, archive.destination.clone())) {
                 wanted.add_state(member, archive, &state.borrow());
             }
         }
-        // A place that was left gets one last file, which says so.
+        // A destination that was left gets one last file, which says so.
         for (destination, publisher) in &self.publishers {
             if publisher.wanted.borrow().keep_ms.is_some() {
-                places.entry(destination.clone()).or_insert_with(left);
+                destinations.entry(destination.clone()).or_insert_with(left);
             }
         }
 
         let system = all.iter().find(|it| it.is_system()).map(|it| it.id);
-        for (destination, wanted) in places {
+        for (destination, wanted) in destinations {
             match self.publishers.get_mut(&destination) {
                 Some(publisher) => publisher.update(wanted, system),
                 None => {
@@ -269,16 +272,16 @@ impl Term {
 }
 
 impl Wanted {
-    fn without_archives(facts: Facts) -> Wanted {
-        Wanted { facts, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
+    fn without_archives(manifest: Manifest) -> Wanted {
+        Wanted { manifest, keep_ms: None, since: 0, gap_ms: None, has_stuck: false, every: None }
     }
 
     fn add(&mut self, archive: &Archive) {
         self.keep_ms = Some(archive.keep_ms.min(self.keep_ms.unwrap_or(u64::MAX)));
         self.since = self.since.max(archive.since);
-        self.facts.archived.insert(archive.id, 0);
+        self.manifest.archived.insert(archive.id, 0);
 
-        let databases = &mut self.facts.databases;
+        let databases = &mut self.manifest.databases;
         if let Ok(at) = databases.binary_search_by_key(&archive.id, |it| it.id) {
             databases[at].keep_ms = Some(archive.keep_ms);
             // Its own files tell that, so its first commit need not cause a write here.
@@ -295,7 +298,7 @@ impl Wanted {
             version = applied.or(version);
             self.has_stuck |= applied.is_some();
         }
-        self.facts.archived.insert(archive.id, version.unwrap_or(0));
+        self.manifest.archived.insert(archive.id, version.unwrap_or(0));
 
         self.gap_ms = self.gap_ms.max(state.gaps.last().copied());
         if !archive.is_system() {
@@ -308,7 +311,7 @@ impl Wanted {
         if self.has_stuck {
             return VERSIONS_EVERY;
         }
-        let count = u32::try_from(self.facts.databases.len()).unwrap_or(u32::MAX);
+        let count = u32::try_from(self.manifest.databases.len()).unwrap_or(u32::MAX);
         let for_size = PAUSE_PER_DATABASE.saturating_mul(count).clamp(VERSIONS_EVERY, PAUSE_MAX);
         for_size.max(self.every.unwrap_or(EVERY_MIN))
     }
@@ -316,7 +319,7 @@ impl Wanted {
 
 impl Publisher {
     fn start(destination: String, wanted: Wanted) -> Publisher {
-        let sent_versions = wanted.facts.archived.clone();
+        let sent_versions = wanted.manifest.archived.clone();
         let (wanted, changes) = watch::channel(wanted);
         let outcome = Arc::new(Mutex::new(Outcome::default()));
         let (work, _task) = keep_written(destination, changes, outcome.clone()).remote_handle();
@@ -327,7 +330,7 @@ impl Publisher {
     /// Stores `new` for the next write, and starts that write if it is due. `system` is the id of
     /// the node's own database.
     fn update(&mut self, new: Wanted, system: Option<DatabaseId>) {
-        let versions = &new.facts.archived;
+        let versions = &new.manifest.archived;
         let has_new_settings =
             system.is_some_and(|id| versions.get(&id) != self.sent_versions.get(&id));
         let is_due = has_new_settings
@@ -336,9 +339,9 @@ impl Publisher {
 
         let is_sent = self.wanted.send_if_modified(|old| {
             // These change all the time, and are no reason to write.
-            old.facts.written_ms = new.facts.written_ms;
-            old.facts.next_index = new.facts.next_index;
-            old.facts.archived.clone_from(&new.facts.archived);
+            old.manifest.written_ms = new.manifest.written_ms;
+            old.manifest.next_index = new.manifest.next_index;
+            old.manifest.archived.clone_from(&new.manifest.archived);
             let has_changed = *old != new;
             if has_changed {
                 old.clone_from(&new);
@@ -347,7 +350,7 @@ impl Publisher {
         });
         if is_sent {
             self.sent_at = Instant::now();
-            self.sent_versions = new.facts.archived;
+            self.sent_versions = new.manifest.archived;
         }
     }
 }
@@ -357,17 +360,17 @@ async fn keep_written(
     mut changes: watch::Receiver<Wanted>,
     outcome: Arc<Mutex<Outcome>>,
 ) {
-    let place = OnceCell::new();
+    let path = OnceCell::new();
     loop {
-        let Wanted { facts, keep_ms, .. } = changes.borrow_and_update().clone();
-        let written = write(&destination, &place, facts).await;
+        let Wanted { manifest, keep_ms, .. } = changes.borrow_and_update().clone();
+        let written = write(&destination, &path, manifest).await;
         let error = written.as_ref().err().map(|error| format!("{error:#}"));
         if error.is_some() && outcome.lock().error != error {
             tracing::warn!(error, "cannot archive the list of databases");
         }
         outcome.lock().error = error;
         if let Ok(rivals) = &written {
-            outcome.lock().rival_ms = rivals.iter().map(|it| it.written_ms).max().unwrap_or(0);
+            outcome.lock().other_copy_ms = rivals.iter().map(|it| it.written_ms).max().unwrap_or(0);
         }
 
         let pause = match (keep_ms, written.is_ok()) {
@@ -383,11 +386,15 @@ async fn keep_written(
 }
 
 /// Returns the manifests of the other copies of the cluster.
-async fn write(destination: &str, place: &OnceCell<Place>, facts: Facts) -> Result<Vec<Facts>> {
-    let place = place.get_or_try_init(|| Place::parse(destination)).await?;
+async fn write(
+    destination: &str,
+    path: &OnceCell<Place>,
+    manifest: Manifest,
+) -> Result<Vec<Manifest>> {
+    let path = path.get_or_try_init(|| Place::parse(destination)).await?;
     // Nothing may go into a mount point without its storage.
-    check_mark(place).await?;
-    facts.publish(place).await
+    check_mark(path).await?;
+    manifest.publish(path).await
 }
 
 /// Waits briefly until this leader's manifest at each destination of `archives` satisfies
@@ -395,21 +402,21 @@ async fn write(destination: &str, place: &OnceCell<Place>, facts: Facts) -> Resu
 pub(super) async fn wait_until_written(
     member: &Member,
     archives: &[Archive],
-    is_done: impl Fn(&str, &Facts) -> bool,
+    is_done: impl Fn(&str, &Manifest) -> bool,
 ) -> Vec<String> {
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let destinations: BTreeSet<&String> = archives.iter().map(|it| &it.destination).collect();
     let mut late = Vec::new();
     for destination in destinations {
         let written = async {
-            let place = Place::parse(destination).await?;
+            let path = Place::parse(destination).await?;
             loop {
                 let token = naming::leaders(member, &cluster).await?.pop().map(|(_, it)| it.token);
-                let stored = Facts::read_all(&place, &cluster).await?;
+                let stored = Manifest::read_all(&path, &cluster).await?;
                 if stored.iter().any(|it| Some(it.token()) == token && is_done(destination, it)) {
                     return anyhow::Ok(());
                 }
-                tokio::time::sleep(WRITING_LOOK).await;
+                tokio::time::sleep(WRITING_POLL).await;
             }
         };
         if !matches!(tokio::time::timeout(WRITING_MAX, written).await, Ok(Ok(()))) {
@@ -419,7 +426,7 @@ pub(super) async fn wait_until_written(
     late
 }
 
-/// On the leader: names the cluster. It waits briefly until the places of the archives know that.
+/// On the leader: names the cluster. It waits briefly until the destinations know that.
 pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Failure> {
     // `--from-cluster` takes a name or an id, so they must not look alike.
     if DatabaseName::new(name).is_err() || is_like_id(name) || name == UNNAMED {
@@ -430,9 +437,9 @@ pub(crate) async fn set_name(member: &Arc<Member>, name: &str) -> Result<(), Fai
     }
     naming::set_name(member, name).await?;
 
-    // A place that fails gets the name later, and raises an alarm until then.
+    // A destination that fails gets the name later, and raises an alarm until then.
     let all = archives::list(member).await?;
-    wait_until_written(member, &all, |_, facts| facts.name.as_deref() == Some(name)).await;
+    wait_until_written(member, &all, |_, manifest| manifest.name.as_deref() == Some(name)).await;
     Ok(())
 }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::waiting::{LOOK, State, ask, state_of};
+use super::waiting::{POLL_EVERY, State, ask, state_of};
 use crate::member::{ArchiveState, Failure, Member, archives};
 use quire_base::DatabaseId;
 
@@ -29,7 +29,7 @@ pub(crate) async fn finish(member: &Arc<Member>) {
         // This needs a quorum. Without one, the archivers that run can still finish.
         let _ = wake_new_archives(member, &mut behind).await;
         while !behind.iter().all(Behind::has_caught_up) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     };
     let _ = tokio::time::timeout(FINISH_MAX, written).await;

@@ -29,7 +29,7 @@ const MENTIONS_UNSWEPT: usize = 1 << 16;
 const SELECTED_MAX: usize = 1024;
 
 #[derive(Default)]
-pub(super) struct Mentions(Mutex<Noted>);
+pub(super) struct Mentions(Mutex<MentionIndex>);
 
 impl Mentions {
     /// Returns the indexes that the cursor of `database` must read next in `wanted`, which is not
@@ -41,29 +41,29 @@ impl Mentions {
         wanted: Range<u64>,
     ) -> Result<Option<Vec<u64>>> {
         let has_few = member.archiving().count() <= FEW_ARCHIVES;
-        let mut noted = self.0.lock().await;
-        if has_few || wanted.start < noted.forgotten_before.max(first_index(member)) {
+        let mut indexed = self.0.lock().await;
+        if has_few || wanted.start < indexed.forgotten_before.max(first_index(member)) {
             return Ok(None);
         }
 
-        if !(noted.range.start..=noted.range.end).contains(&wanted.start) {
-            noted.begin_at(wanted.start);
+        if !(indexed.range.start..=indexed.range.end).contains(&wanted.start) {
+            indexed.begin_at(wanted.start);
         }
-        while noted.range.end < wanted.end {
-            let entries = read_entries(member, noted.range.end..wanted.end).await?;
+        while indexed.range.end < wanted.end {
+            let entries = read_entries(member, indexed.range.end..wanted.end).await?;
             if entries.is_empty() {
                 return Ok(None);
             }
-            entries.iter().try_for_each(|entry| noted.add(entry))?;
-            noted.shrink(first_index(member));
+            entries.iter().try_for_each(|entry| indexed.add(entry))?;
+            indexed.shrink(first_index(member));
         }
-        Ok(noted.select(database, wanted))
+        Ok(indexed.select(database, wanted))
     }
 }
 
 /// What the entries of one range of the log mention.
 #[derive(Default)]
-struct Noted {
+struct MentionIndex {
     range: Range<u64>,
     /// The indexes for each database, and for [`STAMP`], in their order.
     by_database: BTreeMap<DatabaseId, Vec<u64>>,
@@ -74,10 +74,10 @@ struct Noted {
     forgotten_before: u64,
 }
 
-impl Noted {
+impl MentionIndex {
     fn begin_at(&mut self, index: u64) {
         let forgotten_before = self.forgotten_before;
-        *self = Noted { range: index..index, forgotten_before, ..Noted::default() };
+        *self = MentionIndex { range: index..index, forgotten_before, ..MentionIndex::default() };
     }
 
     /// Indexes the entry at the end of the range.
@@ -171,15 +171,15 @@ mod tests {
     use super::*;
 
     /// The entries 10 to 29. Each fifth is a stamp.
-    fn noted() -> Noted {
+    fn indexed() -> MentionIndex {
         let by_database =
             [(STAMP, vec![10, 15, 20, 25]), (1, vec![11, 12, 22]), (2, vec![12, 16, 29])].into();
-        Noted { range: 10..30, by_database, count: 10, ..Noted::default() }
+        MentionIndex { range: 10..30, by_database, count: 10, ..MentionIndex::default() }
     }
 
     #[test]
     fn a_cursor_gets_its_entries_with_their_stamps_and_the_last_entry() {
-        let select = |database, wanted| noted().select(database, wanted).unwrap();
+        let select = |database, wanted| indexed().select(database, wanted).unwrap();
         assert_eq!(select(1, 10..30), [10, 11, 12, 20, 22, 25, 29]);
         assert_eq!(select(2, 11..30), [12, 15, 16, 25, 29]);
         assert_eq!(select(1, 13..21), [15, 20]);
@@ -189,15 +189,15 @@ mod tests {
     #[test]
     fn a_long_selection_ends_with_an_entry_of_the_database() {
         let by_database = [(1, Vec::from_iter((0..3000).map(|it| 2 * it)))].into();
-        let noted = Noted { range: 0..6000, by_database, ..Noted::default() };
-        assert_eq!(noted.select(1, 0..6000).unwrap().last(), Some(&2046));
+        let indexed = MentionIndex { range: 0..6000, by_database, ..MentionIndex::default() };
+        assert_eq!(indexed.select(1, 0..6000).unwrap().last(), Some(&2046));
     }
 
     #[test]
     fn a_cursor_reads_forgotten_entries_by_itself() {
-        let mut noted = noted();
-        noted.forget_before(16);
-        assert_eq!((noted.select(1, 15..30), noted.count), (None, 5));
-        assert_eq!(noted.select(2, 16..29).unwrap(), [16, 25, 28]);
+        let mut indexed = indexed();
+        indexed.forget_before(16);
+        assert_eq!((indexed.select(1, 15..30), indexed.count), (None, 5));
+        assert_eq!(indexed.select(2, 16..29).unwrap(), [16, 25, 28]);
     }
 }

@@ -1,8 +1,8 @@
 //! Continuous archives. The leader reads its log, and `quire_backup::history` writes the files.
 //!
 //! An archive has backups of one database, and *segments* with the commits between them. A *run* is
-//! what one leader writes without a break. A *line* is a run with the runs that it continues: one
-//! unbroken history. The *destination* is the directory or bucket.
+//! what one leader writes without a break. A *timeline* is a run with the runs that it continues:
+//! one unbroken history. The *destination* is the directory or bucket.
 //!
 //! # The path of one commit
 //!
@@ -20,15 +20,15 @@
 //! 6. **Release of the log.** Once the segment is read back, the archiver raises the index that it
 //!    `needs`. `watch.rs` takes the lowest of all archives, and followers ask for it. A checkpoint
 //!    purges the log up to there (`purge` in `src/node/checkpoints.rs`). If an archive falls too
-//!    far behind, the log is purged anyway. Then the archive has a *gap*, and begins a new line.
+//!    far behind, the log is purged anyway. The archive then has a *gap*, and gets a new timeline.
 //! 7. **Merge.** `history/writer.rs` replaces 16 small segments by one.
 //! 8. **Restore.** The command begins in `backup/restore.rs` of the crate `quire-cli`.
-//!    `history/directory.rs` joins the names of the files to lines, and
+//!    `history/directory.rs` joins the names of the files to timelines, and
 //!    `history/choosing/choice.rs` finds the version that an operator means. `history/rebuild.rs`
 //!    applies the segments to a backup, and checks the digest. The result is imported like any
 //!    SQLite file.
 //! 9. **Expiry.** `upkeep.rs` adds newer backups, and removes the files that no restore within the
-//!    kept time needs.
+//!    retention period needs.
 //!
 //! # The files
 //!

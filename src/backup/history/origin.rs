@@ -17,17 +17,17 @@ pub(crate) struct Provenance {
 
 impl Provenance {
     pub(crate) async fn of(member: &Member, id: DatabaseId) -> Result<Provenance, Failure> {
-        let noted = origins::of_ids(member, &[id]).await?.remove(&id);
-        Ok(Provenance::from_record(member, id, noted).await)
+        let record = origins::of_ids(member, &[id]).await?.remove(&id);
+        Ok(Provenance::from_record(member, id, record).await)
     }
 
     /// `record` is the database's row in the cluster's records.
     pub(super) async fn from_record(
         member: &Member,
         id: DatabaseId,
-        noted: Option<Import>,
+        record: Option<Import>,
     ) -> Provenance {
-        match noted {
+        match record {
             Some(Import { is_copy, lineage, .. }) => {
                 let origin = if is_copy { Origin::Copied } else { Origin::Imported };
                 Provenance { origin: Some(origin), lineage }

@@ -9,14 +9,14 @@ use tokio::sync::{OwnedMutexGuard, oneshot};
 
 use super::status;
 use super::waiting::{
-    LOOK, ask, flush_all, listed, named, refuse, running, state_of, while_leading,
+    POLL_EVERY, ask, flush_all, listed, named, refuse, running, state_of, while_leading,
 };
 use crate::backup::job::recipients;
 use crate::member::archives::{self, Archive, Intervals};
 use crate::member::{ArchiveState, Failure, Member};
 use quire_backup::Place;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Directory, Facts, Line, REPLAYED_BYTES_MAX, Report};
+use quire_backup::history::{Directory, Manifest, REPLAYED_BYTES_MAX, Report, Timeline};
 use quire_backup::history::{add_details, check_mark, directory_of, report};
 use quire_backup::owner::cluster_name;
 use quire_base::{DatabaseName, DatabaseSet};
@@ -51,8 +51,7 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
     all.retain(|it| it.id == id);
 
     for archive in &all {
-        // An inspection judges the files up to the archive's version, so that must be the present
-        // one.
+        // An inspection judges the files up to the archive's version, so that must be current.
         flush_all(member, std::slice::from_ref(archive)).await?;
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_backup);
@@ -64,14 +63,15 @@ pub(crate) async fn renew(member: &Arc<Member>, name: &DatabaseName) -> Result<(
             }
             let error = {
                 let state = state.borrow();
-                let of_look = state.upkeep_error.clone().filter(|_| state.backups_failed >= asked);
+                let of_upkeep =
+                    state.upkeep_error.clone().filter(|_| state.backups_failed >= asked);
                 let dropped = || state.is_dropped.then(|| format!("{name} was dropped meanwhile"));
-                of_look.or_else(|| state.error.clone()).or_else(dropped)
+                of_upkeep.or_else(|| state.error.clone()).or_else(dropped)
             };
             if let Some(error) = error {
                 return refuse(format!("the archive has no new backup: {error}"));
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
     Ok(())
@@ -87,7 +87,7 @@ pub(crate) async fn flush_set(member: &Arc<Member>, set: &DatabaseSet) -> Result
 }
 
 /// Before a drop or a replacement: waits until the database's archive has a backup. Without one,
-/// its commits in the log could never be restored. The place need not take any write for this.
+/// its commits in the log could never be restored. The destination need take no write for this.
 pub(crate) async fn wait_for_backup(
     member: &Arc<Member>,
     name: &DatabaseName,
@@ -98,8 +98,7 @@ pub(crate) async fn wait_for_backup(
 
     let mut error = None;
     let begun = async {
-        // The files may have gone since the last inspection, and now is the last chance for a
-        // backup.
+        // The files may have gone since the last inspection, and now is the last time for a backup.
         let state = state_of(member, archive).await?;
         let asked = ask(&state, ArchiveState::ask_for_check);
         let is_over = |state: &ArchiveState| state.checks_done >= asked || state.error.is_some();
@@ -114,7 +113,7 @@ pub(crate) async fn wait_for_backup(
             if has_begun && state.borrow().has_backup {
                 return Ok(());
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     };
     if while_leading(member, begun).await?.is_some() {
@@ -178,28 +177,28 @@ pub(crate) async fn describe(
     let all = named(member, name).await?;
     let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
     let read = async {
-        let mut lines = Vec::new();
+        let mut timelines = Vec::new();
         let mut readable = Vec::new();
         for directory in forgotten_directories(member, &cluster, &all).await {
-            lines.extend(Directory::list(directory).await?.lines());
+            timelines.extend(Directory::list(directory).await?.timelines());
         }
         if details == Details::All {
-            readable.clone_from(&lines);
+            readable.clone_from(&timelines);
         }
 
         for archive in &all {
-            let found = lines_of(archive, &cluster).await?;
+            let found = timelines_of(archive, &cluster).await?;
             if details == Details::All || member.catalog().by_id(archive.id).is_some() {
                 readable.extend(found.iter().cloned());
             }
-            lines.extend(found);
+            timelines.extend(found);
         }
 
-        let mut report = report(&lines).await?;
+        let mut report = report(&timelines).await?;
         if details == Details::None {
             return Ok(report);
         }
-        if readable.len() < lines.len() {
+        if readable.len() < timelines.len() {
             let why = "SQL and tables of dropped databases need the role admin on all databases";
             report.note(why.to_owned());
         }
@@ -208,14 +207,18 @@ pub(crate) async fn describe(
     read.await.or_else(|error| refuse(format!("{error:#}")))
 }
 
-/// Lists the lines of `archive`. A mount point without its storage is an error, and not empty.
-pub(super) async fn lines_of(archive: &Archive, cluster: &str) -> anyhow::Result<Vec<Line>> {
-    let place = Place::parse(&archive.destination).await?;
-    let lines = Directory::list(directory_of(&place, cluster, archive.id)).await?.lines();
-    if lines.is_empty() {
-        check_mark(&place).await?;
+/// Lists the timelines of `archive`. A mount point without its storage is an error, and not empty.
+pub(super) async fn timelines_of(
+    archive: &Archive,
+    cluster: &str,
+) -> anyhow::Result<Vec<Timeline>> {
+    let destination = Place::parse(&archive.destination).await?;
+    let timelines =
+        Directory::list(directory_of(&destination, cluster, archive.id)).await?.timelines();
+    if timelines.is_empty() {
+        check_mark(&destination).await?;
     }
-    Ok(lines)
+    Ok(timelines)
 }
 
 /// `archive off` forgets the dropped databases of a name, although their files stay. Returns the
@@ -223,18 +226,22 @@ pub(super) async fn lines_of(archive: &Archive, cluster: &str) -> anyhow::Result
 async fn forgotten_directories(member: &Member, cluster: &str, named: &[Archive]) -> Vec<Place> {
     const FORGOTTEN_MAX: usize = 100;
     let Some(Archive { destination, database, .. }) = named.last() else { return Vec::new() };
-    let Ok(place) = Place::parse(destination).await else { return Vec::new() };
-    let facts = Facts::read_all(&place, cluster).await.unwrap_or_default();
+    let Ok(destination) = Place::parse(destination).await else { return Vec::new() };
+    let manifest = Manifest::read_all(&destination, cluster).await.unwrap_or_default();
 
-    let known = facts.iter().flat_map(|it| &it.databases).filter(|it| it.name == *database);
+    let known = manifest.iter().flat_map(|it| &it.databases).filter(|it| it.name == *database);
     let mut ids: BTreeSet<_> = known.map(|it| it.id).collect();
     ids.retain(|id| named.iter().all(|it| it.id != *id) && member.catalog().by_id(*id).is_none());
     let newest = ids.iter().skip(ids.len().saturating_sub(FORGOTTEN_MAX));
-    newest.map(|id| directory_of(&place, cluster, *id)).collect()
+    newest.map(|id| directory_of(&destination, cluster, *id)).collect()
 }
 
 /// Adds the details.
-async fn replay(member: &Member, mut report: Report, lines: Vec<Line>) -> anyhow::Result<Report> {
+async fn replay(
+    member: &Member,
+    mut report: Report,
+    timelines: Vec<Timeline>,
+) -> anyhow::Result<Report> {
     const TOO_SLOW: &str = "SQL and tables of some commits are not shown: the leader has no time \
         for that replay, which `quire history --full` makes";
     let Some(turn) = ReplayTurn::wait(member).await else {
@@ -246,7 +253,7 @@ async fn replay(member: &Member, mut report: Report, lines: Vec<Line>) -> anyhow
     let work = move || async move {
         let keys = Identities::default();
         let directory = quire_backup::scratch::directory(Some(&data_dir));
-        let added = add_details(&mut report, &lines, &keys, &directory, REPLAYED_BYTES_MAX);
+        let added = add_details(&mut report, &timelines, &keys, &directory, REPLAYED_BYTES_MAX);
         if tokio::time::timeout(REPLAY_MAX, added).await.is_err() {
             report.note(TOO_SLOW.to_owned());
         }

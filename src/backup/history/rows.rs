@@ -149,8 +149,8 @@ fn compare_table(connection: &Connection, name: &str, room: &mut Room) -> Result
             if may_list && room.take(row) {
                 rows.push(RowChange {
                     rowid: row.get(0)?,
-                    before: before.map(|places| to_json(row, places)).transpose()?,
-                    after: after.map(|places| to_json(row, places)).transpose()?,
+                    before: before.map(|positions| to_json(row, positions)).transpose()?,
+                    after: after.map(|positions| to_json(row, positions)).transpose()?,
                 });
             }
         }
@@ -215,9 +215,9 @@ impl Key {
     }
 }
 
-fn to_json(row: &Row<'_>, places: &Range<usize>) -> Result<Box<RawValue>> {
+fn to_json(row: &Row<'_>, positions: &Range<usize>) -> Result<Box<RawValue>> {
     let mut out = Vec::new();
-    for at in places.clone() {
+    for at in positions.clone() {
         out.push(if out.is_empty() { b'[' } else { b',' });
         let value = match row.get_ref(at)? {
             Stored::Null => ValueRef::Null,

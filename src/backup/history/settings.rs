@@ -1,7 +1,7 @@
 //! On the leader: turns archives and encryption on and off.
 //!
-//! *Invariant*: an archive begins only at a destination that the members share. A shorter kept time
-//! needs no write to the destination, because it is the cure for a full one.
+//! *Invariant*: an archive begins only at a destination that the members share. A shorter retention
+//! period needs no write to the destination, because it is the cure for a full one.
 
 pub(crate) mod sets;
 
@@ -9,12 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::facts::wait_until_written;
-use super::waiting::{LOOK, check_all, flush_all, listed, named, refuse, running, while_leading};
+use super::waiting::{
+    POLL_EVERY, check_all, flush_all, listed, named, refuse, running, while_leading,
+};
 use crate::backup::schedule::{check_destination, test_destination, test_sharing};
 use crate::member::archives::{self, Archive, Edit, Settings, Target};
 use crate::member::{Failure, Member};
 use quire_backup::encryption::Recipients;
-use quire_backup::history::{Directory, Facts, directory_of, mark, spans};
+use quire_backup::history::{Directory, Manifest, directory_of, mark, spans};
 use quire_backup::owner::cluster_name;
 use quire_backup::{Place, destination};
 use quire_base::{DatabaseId, DatabaseName, limits, millis};
@@ -93,7 +95,7 @@ impl Setting {
         let mut times = BTreeMap::new();
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let read =
-            async { Facts::read_all(&Place::parse(&self.destination).await?, &cluster).await };
+            async { Manifest::read_all(&Place::parse(&self.destination).await?, &cluster).await };
         let stored = read.await.or_else(|error| refuse(format!("{error:#}")))?;
         for known in stored.iter().flat_map(|it| &it.databases) {
             let longest_ms = times.entry(known.id).or_insert(0);
@@ -150,16 +152,16 @@ impl Setting {
     ) -> Result<Option<u64>, Failure> {
         let cluster = cluster_name(member.network().cluster()).unwrap_or_default();
         let list = async {
-            let place = Place::parse(&self.destination).await?;
-            Directory::list(directory_of(&place, &cluster, id)).await
+            let destination = Place::parse(&self.destination).await?;
+            Directory::list(directory_of(&destination, &cluster, id)).await
         };
-        let lines = list.await.or_else(|error| refuse(format!("{error:#}")))?.lines();
-        let oldest_ms = lines.iter().flat_map(spans).map(|span| span.first_ms).min();
+        let timelines = list.await.or_else(|error| refuse(format!("{error:#}")))?.timelines();
+        let oldest_ms = timelines.iter().flat_map(spans).map(|span| span.first_ms).min();
         let now_ms = millis(member.env().clock.unix());
         Ok(oldest_ms.map(|ms| now_ms.saturating_sub(ms)).filter(|age_ms| *age_ms > keep_ms))
     }
 
-    /// Returns the edits that give the kept time to those of `archives` at this destination.
+    /// Returns the edits that give the retention period to those of `archives` at this destination.
     fn change_times<'a>(&self, archives: impl Iterator<Item = &'a Archive>) -> Vec<Edit> {
         let Some(keep_ms) = self.keep_ms else { return Vec::new() };
         let mut edits = Vec::new();
@@ -193,8 +195,7 @@ impl Setting {
             return Ok(Some(Edit::BeginAgain { destination: self.destination.clone() }));
         }
 
-        // The operator is told next that these have a backup, and their last inspection may be an
-        // hour old.
+        // The operator is told next that these have a backup, and an inspection may be an hour old.
         archives.retain(|it| it.destination == self.destination);
         check_all(member, &archives).await?;
         Ok(None)
@@ -205,7 +206,8 @@ impl Setting {
 async fn warn_of_members(member: &Member) -> Option<String> {
     let (id, _) = member.releases().await.into_iter().find(|(_, release)| release.is_none())?;
     Some(format!(
-        "node {id} does not answer, so it may not see the place: repeat this command when it is back"
+        "node {id} does not answer, so it may not see the destination: repeat this command when it \
+         is back"
     ))
 }
 
@@ -332,20 +334,20 @@ pub(crate) async fn turn_off(
     Ok(finish_ending(member, &ended, lack).await)
 }
 
-/// Waits until the archives have stopped, and their places know that. Returns `lack` with a warning
-/// about each place that does not.
+/// Waits until the archives have stopped, and their destinations know that. Returns `lack` with a
+/// warning about each destination that does not.
 async fn finish_ending(member: &Member, ended: &[Archive], lack: Option<String>) -> Option<String> {
     wait_until_stopped(member, ended).await;
-    let is_noted = |destination: &str, facts: &Facts| {
+    let is_recorded = |destination: &str, manifest: &Manifest| {
         let mut here = ended.iter().filter(|it| it.destination == destination);
-        here.all(|it| !facts.archived.contains_key(&it.id))
+        here.all(|it| !manifest.archived.contains_key(&it.id))
     };
 
     let mut warnings = Vec::from_iter(lack);
-    for place in wait_until_written(member, ended, is_noted).await {
+    for destination in wait_until_written(member, ended, is_recorded).await {
         warnings.push(format!(
-            "{place} cannot be told that the archive is off, so a restore from there may take its \
-             old data as current"
+            "{destination} cannot be told that the archive is off, so a restore from there may \
+             take its old data as current"
         ));
     }
     (!warnings.is_empty()).then(|| warnings.join("; "))
@@ -356,7 +358,7 @@ async fn finish_ending(member: &Member, ended: &[Archive], lack: Option<String>)
 async fn wait_until_stopped(member: &Member, ended: &[Archive]) {
     let stopped = async {
         while ended.iter().any(|archive| running(member, archive).is_some()) {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
         Ok(())
     };

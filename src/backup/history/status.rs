@@ -63,8 +63,7 @@ fn trouble(member: &Member, id: DatabaseId, state: &ArchiveState) -> Option<Trou
 }
 
 fn status(member: &Member, (id, destination): ArchiveKey, state: &ArchiveState) -> ArchiveStatus {
-    // The names of a run's files show its gap for as long as its leader leads, so old gaps are
-    // hidden.
+    // The names of a run's files show its gap while its leader leads, so old gaps are hidden.
     let since = member.env().clock.unix().saturating_sub(state.keep.max(GAP_TOLD_FOR));
     ArchiveStatus {
         id,
@@ -95,9 +94,9 @@ pub(crate) fn unexpected_lag_seconds(status: &ArchiveStatus) -> f64 {
     (status.lag_seconds - chosen.as_secs_f64()).max(0.0)
 }
 
-/// Says so if two copies of the cluster have written to an archive within the kept time. That is
-/// found at the next write of the manifest, or at the next inspection of an archive.
-pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
+/// Says so if two copies of the cluster have written to an archive within the retention period.
+/// That is found at the next write of the manifest, or at the next inspection of an archive.
+pub(super) fn fork(member: &Member, manifest: &Keeper) -> Option<String> {
     let now = member.env().clock.unix();
     let mut names = Vec::new();
     for state in member.archiving().states.lock().values() {
@@ -110,7 +109,9 @@ pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
     // An operator knows the other databases better than `_quire`.
     let (of, command) = match names.into_iter().min_by_key(|name| name.starts_with('_')) {
         Some(name) => (name.clone(), format!("history {name}")),
-        None if facts.has_rival() => ("this cluster".to_owned(), "archive verify --all".to_owned()),
+        None if manifest.has_rival() => {
+            ("this cluster".to_owned(), "archive verify --all".to_owned())
+        }
         None => return None,
     };
     Some(format!(
@@ -120,9 +121,10 @@ pub(super) fn fork(member: &Member, facts: &Keeper) -> Option<String> {
 }
 
 /// Any user may read an alarm, so it has neither the destination nor the error.
-pub(super) fn concern(member: &Member, facts: &Keeper) -> Option<String> {
+pub(super) fn alarm(member: &Member, manifest: &Keeper) -> Option<String> {
     let failure = "the list of databases cannot be archived: see the leader's log";
-    let trouble = worst_trouble(member).or_else(|| facts.is_failing().then(|| failure.to_owned()));
+    let trouble =
+        worst_trouble(member).or_else(|| manifest.is_failing().then(|| failure.to_owned()));
     match (member.archiving().fork.lock().clone(), trouble) {
         (Some(fork), Some(trouble)) => Some(format!("{fork}; {trouble}")),
         (fork, trouble) => fork.or(trouble),

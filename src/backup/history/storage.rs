@@ -22,13 +22,12 @@ const BACKUPS_MAX: usize = 4;
 /// Time between two attempts of the archives that fail, whatever their number.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 
-/// After one archiver has found its last file in a bucket, the others skip that check for this
-/// time.
+/// After one archiver finds its last file in a bucket, the others skip that check for this time.
 const VOUCHED_FOR: Duration = Duration::from_secs(2);
 
 pub(super) struct Storage {
     destination: String,
-    place: OnceCell<Place>,
+    path: OnceCell<Place>,
     listings: Semaphore,
     rounds: Semaphore,
     backups: Semaphore,
@@ -44,7 +43,7 @@ impl Storage {
     pub(super) fn new(destination: String, memory: &Memory) -> Storage {
         Storage {
             destination,
-            place: OnceCell::new(),
+            path: OnceCell::new(),
             listings: Semaphore::new(LISTINGS_MAX),
             rounds: Semaphore::new(memory.scaled(ROUNDS_MAX)),
             backups: Semaphore::new(memory.scaled(BACKUPS_MAX)),
@@ -55,8 +54,8 @@ impl Storage {
         }
     }
 
-    pub(super) async fn place(&self) -> Result<&Place> {
-        self.place.get_or_try_init(|| Place::parse(&self.destination)).await
+    pub(super) async fn path(&self) -> Result<&Place> {
+        self.path.get_or_try_init(|| Place::parse(&self.destination)).await
     }
 
     pub(super) async fn list(&self, directory: &Place) -> Result<Directory> {
@@ -78,18 +77,18 @@ impl Storage {
     }
 
     /// An archive that had failed works again, so the others probably will.
-    pub(super) fn note_recovery(&self) {
+    pub(super) fn wake_failed_archives(&self) {
         self.recovered.notify_waiters();
     }
 
     /// True if an archiver need not look for its last file before it adds the next. In a bucket that
     /// costs a request, and no mount can fail. The upkeep finds a single lost file later.
     pub(super) fn is_vouched_for(&self) -> bool {
-        let is_bucket = matches!(self.place.get(), Some(Place::Bucket { .. }));
+        let is_bucket = matches!(self.path.get(), Some(Place::Bucket { .. }));
         is_bucket && self.found_at.lock().is_some_and(|at| at.elapsed() < VOUCHED_FOR)
     }
 
-    pub(super) fn note_last_file(&self, is_found: bool) {
+    pub(super) fn record_last_file(&self, is_found: bool) {
         *self.found_at.lock() = is_found.then(Instant::now);
     }
 

@@ -57,8 +57,7 @@ impl Tenure {
         Ok(all.into_iter().map(|(_, leader)| leader).collect())
     }
 
-    /// Finds the first entry of this term before `end`. If entries cannot be read, it errs towards
-    /// a later index.
+    /// Finds the first entry of this term before `end`. In doubt it returns a later index.
     async fn first_index(self, member: &Member, end: u64) -> u64 {
         let mut low = 0;
         let mut high = end;

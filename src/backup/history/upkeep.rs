@@ -4,8 +4,8 @@
 //! One round of this work is an *inspection*. The upkeep writes backups itself. For a segment, or
 //! to learn if files are lost, it asks the archiver through their shared [`ArchiveState`].
 //!
-//! *Invariant*: no restore within the kept time needs a file that is older than twice that time. An
-//! inspection of an idle archive is one listing.
+//! *Invariant*: no restore within the retention period needs a file that is older than twice that
+//! time. An inspection of an idle archive is one listing.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::backup::job::{header_of, pieces, recipients};
 use crate::member::archives::{self, Archive, Edit, Settings};
 use crate::member::{ArchiveState, Member, copies};
 use quire_backup::Place;
-use quire_backup::history::{Condition, Directory, Facts, Run};
+use quire_backup::history::{Condition, Directory, Manifest, Run};
 use quire_backup::history::{
     began_ms, check_storage, directory_of, remove_empty_directories, renew_mark,
 };
@@ -32,7 +32,7 @@ use quire_base::{DatabaseName, millis};
 use quire_store::pages::Snapshot;
 
 /// Time between two inspections: the shortest, after an error, while the database changes, and
-/// while it is idle. None is longer than a quarter of the kept time.
+/// while it is idle. None is longer than a quarter of the retention period.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 const PAUSE_WHILE_BUSY: Duration = Duration::from_secs(600);
@@ -71,7 +71,7 @@ impl Upkeep {
         millis(self.member.env().clock.unix())
     }
 
-    /// Returns the start of the kept time.
+    /// Returns the start of the retention period.
     pub(super) fn start_ms(&self) -> u64 {
         self.now_ms().saturating_sub(self.archive.keep_ms)
     }
@@ -97,7 +97,7 @@ impl Upkeep {
     /// Returns the archive's directory. Fails for a destination without its mark, which may be a
     /// mount point without its storage. Commits that went there would be hidden by the next mount.
     pub(super) async fn checked_directory(&self) -> Result<Place> {
-        let destination = self.storage.place().await?;
+        let destination = self.storage.path().await?;
         let directory = directory_of(destination, &self.cluster()?, self.archive.id);
         check_storage(destination, &directory).await?;
         Ok(directory)
@@ -140,15 +140,15 @@ impl Upkeep {
             let seen_version = self.state.borrow().version;
             let asked = self.state.borrow().backups_asked;
 
-            let looked = self.look(run, &mut mark_renewed_at).await;
-            let error = looked.as_ref().err().map(|error| format!("{error:#}"));
+            let inspected = self.inspect(run, &mut mark_renewed_at).await;
+            let error = inspected.as_ref().err().map(|error| format!("{error:#}"));
             self.state.send_modify(|state| {
                 if error.is_some() {
                     state.backups_failed = asked;
                 }
                 state.upkeep_error = error;
             });
-            let Ok(file_count) = looked else {
+            let Ok(file_count) = inspected else {
                 tokio::time::sleep(PAUSE_AFTER_ERROR.min(keep / 4)).await;
                 continue;
             };
@@ -179,7 +179,7 @@ impl Upkeep {
 
     /// Checks the archive, renews its files, and removes the expired ones. Returns the number of
     /// files that it found.
-    async fn look(&self, run: &Run, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
+    async fn inspect(&self, run: &Run, mark_renewed_at: &mut Option<Instant>) -> Result<usize> {
         // Each destination has one archive of the node's own database, which looks after the mark.
         if self.archive.is_system() {
             self.keep_mark(mark_renewed_at).await?;
@@ -217,7 +217,7 @@ impl Upkeep {
 
         let every = Duration::from_millis(self.archive.keep_ms / 2);
         if renewed_at.is_none_or(|at| at.elapsed() >= every) {
-            let destination = self.storage.place().await?;
+            let destination = self.storage.path().await?;
             renew_mark(destination).await?;
             if copies::may_delete(&self.member).await {
                 remove_empty_directories(destination, &self.cluster()?).await?;
@@ -237,8 +237,8 @@ impl Upkeep {
         let replaces_backup = is_asked || !(is_checked || condition.is_backup_for(&keys).await?);
         let replaces_segment = is_asked || !(is_checked || condition.is_segment_for(&keys).await?);
 
-        // Even an idle archive renews its files within the kept time. The next inspection may be a
-        // quarter of that time away.
+        // Even an idle archive renews its files within the retention period. The next inspection
+        // may be a quarter of that time away.
         let busy_age_max = self.archive.keep_ms / 4;
         let idle_age_max = self.archive.keep_ms / 4 * 3;
 
@@ -295,31 +295,32 @@ impl Upkeep {
         } else {
             Directory::list(directory).await?
         };
-        self.note_gaps(left.gaps());
+        self.record_gaps(left.gaps());
         Ok(left)
     }
 
     /// Returns the longest time that any copy of the cluster keeps. They share the older files, so
     /// we must not remove what another copy still needs.
     async fn longest_keep_ms(&self) -> Result<u64> {
-        let all = Facts::read_all(self.storage.place().await?, &self.cluster()?).await?;
-        let rivals = all.iter().filter(|facts| facts.is_rival_of(self.tenure.token(), &all));
-        let times = rivals.filter_map(|facts| facts.database(self.archive.id)?.keep_ms);
+        let all = Manifest::read_all(self.storage.path().await?, &self.cluster()?).await?;
+        let rivals =
+            all.iter().filter(|manifest| manifest.is_of_other_copy(self.tenure.token(), &all));
+        let times = rivals.filter_map(|manifest| manifest.database(self.archive.id)?.keep_ms);
         Ok(times.fold(self.archive.keep_ms, u64::max))
     }
 
     /// Shows gaps in the archive's status. `runs` are those that began after a gap.
-    pub(super) fn note_gaps(&self, runs: Vec<u64>) {
+    pub(super) fn record_gaps(&self, runs: Vec<u64>) {
         self.state.send_modify(|state| state.add_gaps(runs.into_iter().map(began_ms)));
     }
 
-    /// After a drop: waits until the kept time is over, and removes the files and the setting.
+    /// After a drop: waits until the retention period is over, and removes files and setting.
     pub(super) async fn wait_for_expiry(&self) -> Result<()> {
         let keep_ms = self.archive.keep_ms;
         loop {
-            let newest_line = self.expire().await?.lines().pop();
+            let newest_timeline = self.expire().await?.timelines().pop();
             self.state.send_modify(|state| {
-                state.version = newest_line.as_ref().map(|line| line.last_version());
+                state.version = newest_timeline.as_ref().map(|timeline| timeline.last_version());
                 state.is_dropped = true;
                 state.error = None;
                 state.upkeep_error = None;
@@ -328,11 +329,14 @@ impl Upkeep {
                 state.answered = u64::MAX;
             });
 
-            // A line that lacks its end may be another cluster's, so it stays.
-            let Some(line) = newest_line.filter(|line| line.is_dropped()) else { break };
+            // A timeline that lacks its end may be another cluster's, so it stays.
+            let Some(timeline) = newest_timeline.filter(|timeline| timeline.is_dropped()) else {
+                break;
+            };
 
             // Files can be overdue by our clock, and not yet by that of the destination.
-            let left_ms = line.latest_ms().saturating_add(keep_ms).saturating_sub(self.now_ms());
+            let left_ms =
+                timeline.latest_ms().saturating_add(keep_ms).saturating_sub(self.now_ms());
             let pause_ms = if left_ms > 0 { left_ms } else { keep_ms.min(PAUSE_WHILE_OVERDUE_MS) };
             tokio::time::sleep(Duration::from_millis(pause_ms) + PAUSE_MIN).await;
         }

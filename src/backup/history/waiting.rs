@@ -15,7 +15,7 @@ use quire_base::DatabaseName;
 const WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// Pause between two polls of the archivers.
-pub(super) const LOOK: Duration = Duration::from_millis(20);
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(20);
 
 pub(super) type State = Arc<watch::Sender<ArchiveState>>;
 
@@ -71,7 +71,7 @@ pub(super) async fn state_of(member: &Member, archive: &Archive) -> Result<State
         if let Some(state) = state.filter(|it| is_current(&it.borrow())) {
             return Ok(state);
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_EVERY).await;
     }
 }
 

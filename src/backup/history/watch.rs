@@ -26,8 +26,8 @@ use crate::raft::messages::Question;
 use quire_base::{DatabaseId, DatabaseName, millis};
 
 /// Time between two rounds of the task. It grows with their work.
-const LOOK: Duration = Duration::from_millis(250);
-const LOOK_PER_ARCHIVE: Duration = Duration::from_micros(50);
+const POLL_EVERY: Duration = Duration::from_millis(250);
+const POLL_PER_ARCHIVE: Duration = Duration::from_micros(50);
 
 /// Archivers stop waiting for their intervals and turns when they hold this much log, or `limits.log_keep_bytes`.
 const WAITING_BYTES_MAX: u64 = 64 << 20;
@@ -88,7 +88,7 @@ pub(crate) async fn keep(member: Arc<Member>) {
     let mut all = Vec::new();
     let mut common = Common::default();
     let mut running = BTreeMap::new();
-    let mut facts = facts::Keeper::default();
+    let mut manifest = facts::Keeper::default();
     // What the settings were last read for. While this differs, each round reads them again.
     let mut seen = None;
     loop {
@@ -116,9 +116,9 @@ pub(crate) async fn keep(member: Arc<Member>) {
         }
 
         // A drop waits for its archiver, so the manifest misses no archived database.
-        facts.follow(&member, &all, term).await;
+        manifest.follow(&member, &all, term).await;
         if has_changed {
-            run_archivers(&member, &mut running, &all, &common, facts.tenure());
+            run_archivers(&member, &mut running, &all, &common, manifest.tenure());
         }
 
         // Find out how much of the log the archives need, and whether one of them fails.
@@ -128,15 +128,15 @@ pub(crate) async fn keep(member: Arc<Member>) {
             // This waits for the lock of the state machine, so it needs a thread that may block.
             let leader = member.clone();
             member.env().executor.blocking(move || release_log(&leader)).await;
-            let fork = status::fork(&member, &facts);
+            let fork = status::fork(&member, &manifest);
             *member.archiving().fork.lock() = fork;
-            member.concerns().report(Concern::Archive, status::concern(&member, &facts));
+            member.concerns().report(Concern::Archive, status::alarm(&member, &manifest));
         } else {
             ask_leader(&member).await;
         }
 
         let count = u32::try_from(all.len()).unwrap_or(u32::MAX);
-        tokio::time::sleep(LOOK + LOOK_PER_ARCHIVE * count).await;
+        tokio::time::sleep(POLL_EVERY + POLL_PER_ARCHIVE * count).await;
     }
 }
 
@@ -265,8 +265,7 @@ fn watch_idle_databases(member: &Member, archives: &[(DatabaseId, State)]) {
         state.send_if_modified(|state| {
             let Some(parked) = &mut state.parked else { return false };
             if parked.has_changed {
-                // It is woken already, and needs the log from when its database was last seen
-                // unchanged.
+                // It is woken already, and needs the log since its database was last seen idle.
                 return false;
             }
             if has_changed(member, *id, parked) {
@@ -293,8 +292,8 @@ fn has_changed(member: &Member, id: DatabaseId, parked: &Parked) -> bool {
 
 /// Answers [`Question::Archive`] with the first index that the archives need, and their alarm.
 pub(crate) fn answer(member: &Member) -> Bytes {
-    let concern = member.concerns().text(Concern::Archive).unwrap_or_default();
-    [&member.archiving().needs().to_le_bytes(), concern.as_bytes()].concat().into()
+    let alarm = member.concerns().text(Concern::Archive).unwrap_or_default();
+    [&member.archiving().needs().to_le_bytes(), alarm.as_bytes()].concat().into()
 }
 
 /// On a follower: holds as much of the log as the leader does, and repeats the leader's alarm.
@@ -303,7 +302,7 @@ async fn ask_leader(member: &Member) {
     let Some((leader, address)) = member.leadership().leader else { return };
     let answer =
         member.network().call(leader, &address, Question::Archive, Bytes::new(), ANSWER_MAX).await;
-    let Some((needs, concern)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
+    let Some((needs, alarm)) = answer.as_deref().ok().and_then(<[u8]>::split_first_chunk) else {
         return;
     };
 
@@ -312,6 +311,6 @@ async fn ask_leader(member: &Member) {
     let next_index = member.core().applied_index().unwrap_or(0) + 1;
     member.archiving().set_needs(u64::from_le_bytes(*needs).min(next_index));
 
-    let concern = (!concern.is_empty()).then(|| String::from_utf8_lossy(concern).into_owned());
-    member.concerns().report(Concern::Archive, concern);
+    let alarm = (!alarm.is_empty()).then(|| String::from_utf8_lossy(alarm).into_owned());
+    member.concerns().report(Concern::Archive, alarm);
 }

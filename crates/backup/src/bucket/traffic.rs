@@ -86,7 +86,7 @@ impl Traffic {
         }
     }
 
-    fn note_answer(&self, status: StatusCode, now: Instant) {
+    fn record_answer(&self, status: StatusCode, now: Instant) {
         let mut pause = self.pause.lock();
         // The answers that arrive during a pause are to requests from before it.
         if pause.is_some_and(|(end, _)| now < end) {
@@ -137,7 +137,7 @@ impl Service {
         let query = request.uri().query().unwrap_or_default();
         traffic.count(request.method(), query, traffic.began.elapsed().as_secs());
         let answer = self.client.execute(request).await?;
-        traffic.note_answer(answer.status(), Instant::now());
+        traffic.record_answer(answer.status(), Instant::now());
         Ok(answer)
     }
 }
@@ -169,14 +169,14 @@ mod tests {
         for expected_ms in [50, 100, 200, 400, 800, 1600, 2000] {
             // Many requests are under way, and all get this answer.
             for _ in 0..16 {
-                traffic.note_answer(StatusCode::SERVICE_UNAVAILABLE, now);
+                traffic.record_answer(StatusCode::SERVICE_UNAVAILABLE, now);
             }
             assert_eq!(traffic.pause_left(now).as_millis(), expected_ms);
             now += traffic.pause_left(now);
         }
 
-        traffic.note_answer(StatusCode::OK, now);
-        traffic.note_answer(StatusCode::TOO_MANY_REQUESTS, now);
+        traffic.record_answer(StatusCode::OK, now);
+        traffic.record_answer(StatusCode::TOO_MANY_REQUESTS, now);
         assert_eq!(traffic.pause_left(now), PAUSE_MIN);
     }
 }

@@ -5,17 +5,17 @@
 use anyhow::Result;
 
 use super::directory::Directory;
-use super::line::{Line, Piece};
 use super::name::Link;
 use super::summary::spans;
+use super::timeline::{Piece, Timeline};
 use super::writer::Run;
 use crate::encryption::Recipients;
-use crate::place::{Place, PlaceError};
+use crate::place::{DestinationError, Place};
 
-/// The line that a run writes, as a listing shows it.
+/// The timeline that a run writes, as a listing shows it.
 pub struct Condition {
     /// `None` if no file of it is left.
-    line: Option<Line>,
+    timeline: Option<Timeline>,
 }
 
 fn run_of(piece: &Piece) -> u64 {
@@ -26,50 +26,52 @@ fn time_of(piece: &Piece) -> u64 {
     piece.file.name.latest_ms
 }
 
-/// Returns the line that leads to the last file of the run `id`, without later runs.
-fn line_of(lines: &[Line], id: u64) -> Option<Line> {
-    let with_run = lines.iter().filter(|line| line.pieces.iter().any(|it| run_of(it) == id));
-    // After a fork, the other line has only the start of the run.
-    let mut line = with_run.min_by_key(|line| line.pieces.iter().map(run_of).max())?.clone();
+/// Returns the timeline that leads to the last file of the run `id`, without later runs.
+fn timeline_of(timelines: &[Timeline], id: u64) -> Option<Timeline> {
+    let with_run =
+        timelines.iter().filter(|timeline| timeline.pieces.iter().any(|it| run_of(it) == id));
+    // After a fork, the other timeline has only the start of the run.
+    let mut timeline =
+        with_run.min_by_key(|timeline| timeline.pieces.iter().map(run_of).max())?.clone();
     // A file that was cut to nothing is as lost as a missing one.
-    line.pieces.retain(|it| run_of(it) <= id && it.file.bytes > 0);
-    Some(line)
+    timeline.pieces.retain(|it| run_of(it) <= id && it.file.bytes > 0);
+    Some(timeline)
 }
 
 impl Condition {
     pub fn of(run: &Run, listed: &Directory) -> Condition {
-        let lines = listed.lines();
-        let line = line_of(&lines, run.id).or_else(|| match run.link {
+        let timelines = listed.timelines();
+        let timeline = timeline_of(&timelines, run.id).or_else(|| match run.link {
             // A run of an idle database has no file yet.
-            Link::Continues(before) => line_of(&lines, before),
+            Link::Continues(before) => timeline_of(&timelines, before),
             Link::Follows(_) | Link::Gap(_) => None,
         });
 
-        Condition { line }
+        Condition { timeline }
     }
 
     /// True when a backup and the segments after it lead to `version`.
     pub fn can_restore(&self, version: u64) -> bool {
-        let spans = self.line.as_ref().map(spans).unwrap_or_default();
+        let spans = self.timeline.as_ref().map(spans).unwrap_or_default();
         spans.iter().any(|span| (span.first_version..=span.last_version).contains(&version))
     }
 
     /// True when files are missing that a restore to a time from `start_ms` on needs. The run has
     /// written all commits up to `version`.
     pub fn has_lost_history(&self, version: u64, start_ms: u64) -> bool {
-        let Some(line) = &self.line else { return true };
+        let Some(timeline) = &self.timeline else { return true };
         if !self.can_restore(version) {
             return true;
         }
 
         // Each span but the first begins after a hole. A backup may be ahead of the segments.
-        let mut later_spans = spans(line).into_iter().skip(1);
+        let mut later_spans = spans(timeline).into_iter().skip(1);
         let has_hole = later_spans.any(|it| it.first_version <= version && it.first_ms > start_ms);
 
-        // Expiry leaves no commit of the kept time without a backup before it.
-        let lacks_first_backup = line.backups().next().is_some_and(|first| {
+        // Expiry leaves no commit of the retention period without a backup before it.
+        let lacks_first_backup = timeline.backups().next().is_some_and(|first| {
             let kept_time = start_ms..time_of(first);
-            let mut commits = line.segments().filter(|it| it.file.name.from < it.to);
+            let mut commits = timeline.segments().filter(|it| it.file.name.from < it.to);
             commits.any(|it| it.to <= first.to && kept_time.contains(&time_of(it)))
         });
         has_hole || lacks_first_backup
@@ -81,25 +83,25 @@ impl Condition {
     }
 
     fn backup(&self) -> Option<&Piece> {
-        self.line.as_ref()?.backups().next_back()
+        self.timeline.as_ref()?.backups().next_back()
     }
 
     fn segment(&self) -> Option<&Piece> {
-        self.line.as_ref()?.segments().max_by_key(|it| (it.to, time_of(it)))
+        self.timeline.as_ref()?.segments().max_by_key(|it| (it.to, time_of(it)))
     }
 
     /// Returns the age of the newest version's backup. A clock may have been set back, so this is
     /// the distance to the nearest one.
     pub fn backup_age_ms(&self, now_ms: u64) -> Option<u64> {
         let version = self.backup()?.to;
-        let backups = self.line.as_ref()?.backups().filter(|it| it.to == version);
+        let backups = self.timeline.as_ref()?.backups().filter(|it| it.to == version);
         backups.map(|it| now_ms.abs_diff(time_of(it))).min()
     }
 
     /// Like [`Condition::backup_age_ms`], for the segments that end with the newest version.
     pub fn segment_age_ms(&self, now_ms: u64) -> Option<u64> {
         let version = self.segment()?.to;
-        let segments = self.line.as_ref()?.segments().filter(|it| it.to == version);
+        let segments = self.timeline.as_ref()?.segments().filter(|it| it.to == version);
         segments.map(|it| now_ms.abs_diff(time_of(it))).min()
     }
 
@@ -119,8 +121,8 @@ async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
     if keys.is_empty() || !file.name.is_encrypted {
         return Ok(keys.is_empty() && !file.name.is_encrypted);
     }
-    match keys.are_those_of(&file.place, file.bytes).await {
-        Err(error) if PlaceError::is_missing(&error) => Ok(false),
+    match keys.are_those_of(&file.path, file.bytes).await {
+        Err(error) if DestinationError::is_missing(&error) => Ok(false),
         checked => checked,
     }
 }
@@ -129,8 +131,8 @@ async fn is_for(piece: Option<&Piece>, keys: &Recipients) -> Result<bool> {
 pub struct Witness(Place);
 
 impl Witness {
-    pub fn at(place: &Place, number: u64) -> Witness {
-        Witness(place.join(&format!(".quire-probe-{number:x}")))
+    pub fn at(path: &Place, number: u64) -> Witness {
+        Witness(path.join(&format!(".quire-probe-{number:x}")))
     }
 
     pub async fn write(&self) -> Result<()> {

@@ -17,10 +17,10 @@ use rusqlite::{Connection, OpenFlags};
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo};
 
-use super::line::{Line, Piece};
 use super::rebuild::{Rebuilt, is_damage, is_outdated, rebuild};
 use super::segment::{self, Record};
 use super::summary::{Notable, Report};
+use super::timeline::{Piece, Timeline};
 use crate::encryption::{Identities, KeyError};
 use crate::file::read_header;
 use schema::Schema;
@@ -39,23 +39,23 @@ struct TooLong;
 
 /// The notable commits that one backup leads to.
 struct Replay<'a> {
-    line: &'a Line,
+    timeline: &'a Timeline,
     backup: &'a Piece,
     /// For each version, its index in the report.
     wanted: BTreeMap<u64, usize>,
 }
 
-/// Adds details to the commits of `lines`, the newest first, until `bytes_max` are replayed. The
-/// report gets a note for what is left out. This blocks its thread while it uses the file.
+/// Adds details to the commits of `timelines`, the newest first, until `bytes_max` are replayed.
+/// The report gets a note for what is left out. This blocks its thread while it uses the file.
 pub async fn add_details(
     report: &mut Report,
-    lines: &[Line],
+    timelines: &[Timeline],
     keys: &Identities,
     directory: &Path,
     bytes_max: u64,
 ) {
     let mut bytes_left = bytes_max;
-    for replay in plan(report, lines) {
+    for replay in plan(report, timelines) {
         let Err(error) = replay.run(report, keys, directory, &mut bytes_left).await else {
             continue;
         };
@@ -83,21 +83,24 @@ fn is_of_damaged_file(error: &anyhow::Error) -> bool {
 }
 
 /// Groups the commits by the last backup before them. The group of the newest commit comes first.
-fn plan<'a>(report: &mut Report, lines: &'a [Line]) -> Vec<Replay<'a>> {
+fn plan<'a>(report: &mut Report, timelines: &'a [Timeline]) -> Vec<Replay<'a>> {
     let mut replays: Vec<Replay<'a>> = Vec::new();
     let mut lacks_backup = false;
     for (index, notable) in report.commits.iter().enumerate().rev() {
         let version = notable.commit.version;
-        let Some(line) = lines.iter().find(|line| line.name == notable.line) else { continue };
-        let backup = line.backups().rev().find(|it| it.to < version);
-        let Some(backup) = backup.filter(|it| line.chain(it.to, version).1 == version) else {
+        let Some(timeline) = timelines.iter().find(|timeline| timeline.name == notable.timeline)
+        else {
+            continue;
+        };
+        let backup = timeline.backups().rev().find(|it| it.to < version);
+        let Some(backup) = backup.filter(|it| timeline.chain(it.to, version).1 == version) else {
             lacks_backup = true;
             continue;
         };
         if let Some(replay) = replays.iter_mut().find(|it| std::ptr::eq(it.backup, backup)) {
             replay.wanted.insert(version, index);
         } else {
-            replays.push(Replay { line, backup, wanted: BTreeMap::from([(version, index)]) });
+            replays.push(Replay { timeline, backup, wanted: BTreeMap::from([(version, index)]) });
         }
     }
     if lacks_backup {
@@ -116,12 +119,12 @@ impl Replay<'_> {
         bytes_left: &mut u64,
     ) -> Result<()> {
         let last = self.wanted.keys().next_back().copied().unwrap_or(0);
-        let (segments, _) = self.line.chain(self.backup.to, last);
+        let (segments, _) = self.timeline.chain(self.backup.to, last);
 
         let bytes = database_bytes(self.backup).await? + file_bytes(&segments);
         *bytes_left = bytes_left.checked_sub(bytes).ok_or(TooLong)?;
 
-        let mut rebuilt = rebuild(self.line, self.backup.to, keys, directory).await?;
+        let mut rebuilt = rebuild(self.timeline, self.backup.to, keys, directory).await?;
         for fault in rebuilt.faults.drain(..) {
             report.add_fault(fault);
         }
@@ -131,20 +134,20 @@ impl Replay<'_> {
         for Piece { file, to } in segments {
             let mut each = |_: &segment::Head, record: Record<'_>| {
                 let version = record.header.base_version + 1;
-                // A segment may begin before the backup, and go on in another line.
+                // A segment may begin before the backup, and go on in another timeline.
                 if version <= rebuilt.version || version > last.min(*to) {
                     return Ok(());
                 }
                 let Some(notable) = self.wanted.get(&version).and_then(|at| commits.get_mut(*at))
                 else {
-                    return rebuilt.apply(&record, &file.place);
+                    return rebuilt.apply(&record, &file.path);
                 };
 
                 let mut commit = match open.take() {
                     Some(commit) => commit,
                     None => OpenCommit::begin(notable, &mut rebuilt)?,
                 };
-                rebuilt.apply(&record, &file.place)?;
+                rebuilt.apply(&record, &file.path)?;
                 add_pages(&mut commit.pages, &record)?;
                 if record.is_last {
                     commit.describe(notable, &mut rebuilt)?;
@@ -153,14 +156,14 @@ impl Replay<'_> {
                 }
                 Ok(())
             };
-            segment::read(&file.place, file.bytes, keys, &mut each).await?;
+            segment::read(&file.path, file.bytes, keys, &mut each).await?;
         }
         Ok(())
     }
 }
 
 async fn database_bytes(backup: &Piece) -> Result<u64> {
-    Ok(read_header(&backup.file.place, backup.file.bytes).await?.bytes())
+    Ok(read_header(&backup.file.path, backup.file.bytes).await?.bytes())
 }
 
 fn file_bytes(segments: &[&Piece]) -> u64 {

@@ -1,10 +1,11 @@
-//! The files of one database, and the lines that they form.
+//! The files of one database, and the timelines that they form.
 //!
 //! No file lists them. The name of each file has its run, its versions, and the run before it. So
-//! a listing gives the runs, and [`Directory::line`] follows them back from the newest one.
+//! a listing gives the runs, and [`Directory::timeline`] follows them back from the newest one.
 //!
-//! *Invariant*: a line has one history. The newest backup before the kept time stays, with all
-//! files after it. So does a line that no later run has replaced: another cluster may have it.
+//! *Invariant*: a timeline has one history. The newest backup before the retention period stays,
+//! with all files after it. So does a timeline that no later run has replaced: another cluster may
+//! have it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,10 +18,10 @@ use futures::future::BoxFuture;
 use quire_base::millis;
 
 use super::forks;
-use super::line::{File, Line, Piece};
 use super::name::{Kind, Link, Name};
 use super::segment::{Position, read_head};
-use crate::place::{Place, PlaceError};
+use super::timeline::{File, Piece, Timeline};
+use crate::place::{DestinationError, Place};
 
 /// A file that is written to learn the time of the destination's own clock.
 const CLOCK: &str = "clock";
@@ -37,17 +38,17 @@ fn remove_stray_copies(files: &mut Vec<Arc<File>>) {
     });
 }
 
-impl Line {
+impl Timeline {
     /// Lists its files again, because a leader may have merged some. It gets no further runs.
     pub async fn list_again(&mut self) -> Result<()> {
         let mut listed = Directory::list_names(self.directory.clone()).await?;
         listed.retain_runs(|run| self.runs.contains(&run));
-        self.pieces = listed.line(self.run()).pieces;
+        self.pieces = listed.timeline(self.run()).pieces;
         Ok(())
     }
 }
 
-/// The last segment of a line, from which the next run goes on.
+/// The last segment of a timeline, from which the next run goes on.
 pub struct End {
     pub run: u64,
     pub position: Position,
@@ -60,12 +61,12 @@ pub struct End {
 pub struct Directory {
     /// `CLUSTER-ID`.
     name: String,
-    pub(super) place: Place,
+    pub(super) path: Place,
     /// The files of each run. A later run has a higher id.
     runs: BTreeMap<u64, Vec<Arc<File>>>,
     /// The segment that each run wrote last.
     tips: BTreeMap<u64, Arc<File>>,
-    /// The last run of each line, the newest first.
+    /// The last run of each timeline, the newest first.
     ends: Vec<u64>,
     /// Time of the destination when it got the file [`CLOCK`].
     clock_ms: Option<u64>,
@@ -74,22 +75,22 @@ pub struct Directory {
 }
 
 impl Directory {
-    /// Lists the files, and finds their lines.
-    pub fn list(place: Place) -> BoxFuture<'static, Result<Directory>> {
+    /// Lists the files, and finds their timelines.
+    pub fn list(path: Place) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
-            let mut listed = Directory::list_names(place).await?;
-            listed.find_lines().await?;
+            let mut listed = Directory::list_names(path).await?;
+            listed.find_timelines().await?;
             Ok(listed)
         })
     }
 
-    /// Lists the files, and reads none. The result has no lines until [`Directory::find_lines`] has
-    /// run.
-    pub(super) async fn list_names(place: Place) -> Result<Directory> {
+    /// Lists the files, and reads none. The result has no timelines until
+    /// [`Directory::find_timelines`] has run.
+    pub(super) async fn list_names(path: Place) -> Result<Directory> {
         let mut runs = BTreeMap::<u64, Vec<Arc<File>>>::new();
         let mut clock_ms = None;
         let mut newest_file_ms = None;
-        for entry in place.list().await? {
+        for entry in path.list().await? {
             let modified = entry.modified.and_then(|at| at.duration_since(UNIX_EPOCH).ok());
             let modified_ms = modified.map(millis);
             newest_file_ms = newest_file_ms.max(modified_ms);
@@ -97,7 +98,7 @@ impl Directory {
             if let Some(name) = Name::parse(&entry.name)
                 && let Some(bytes) = entry.bytes
             {
-                let file = File { name, place: place.join(&entry.name), bytes };
+                let file = File { name, path: path.join(&entry.name), bytes };
                 runs.entry(file.name.run).or_default().push(Arc::new(file));
             } else if entry.name == CLOCK {
                 clock_ms = modified_ms;
@@ -107,10 +108,10 @@ impl Directory {
             remove_stray_copies(files);
         }
 
-        let name = place.to_string().rsplit('/').next().unwrap_or_default().to_owned();
+        let name = path.to_string().rsplit('/').next().unwrap_or_default().to_owned();
         Ok(Directory {
             name,
-            place,
+            path,
             runs,
             tips: BTreeMap::new(),
             ends: Vec::new(),
@@ -119,31 +120,31 @@ impl Directory {
         })
     }
 
-    /// Forgets some runs. This must come before [`Directory::find_lines`].
+    /// Forgets some runs. This must come before [`Directory::find_timelines`].
     pub(super) fn retain_runs(&mut self, is_kept: impl Fn(u64) -> bool) {
         self.runs.retain(|run, _| is_kept(*run));
     }
 
-    /// Finds the runs that end a line. It reads a file only where the names are ambiguous.
-    pub(super) async fn find_lines(&mut self) -> Result<()> {
+    /// Finds the runs that end a timeline. It reads a file only where the names are ambiguous.
+    pub(super) async fn find_timelines(&mut self) -> Result<()> {
         for (run, files) in &self.runs {
             if let Some(tip) = forks::last_segment(files).await? {
                 self.tips.insert(*run, tip);
             }
         }
 
-        // From the newest run back: a run ends a line of its own, unless a line so far has all its
-        // commits. A deposed leader may have written on beside its successor.
-        let mut lines: Vec<Line> = Vec::new();
+        // From the newest run back: a run ends a timeline of its own, unless a timeline so far has
+        // all its commits. A deposed leader may have written on beside its successor.
+        let mut timelines: Vec<Timeline> = Vec::new();
         'runs: for (run, files) in self.runs.iter().rev() {
             let parent = self.parent(*run);
-            for line in &lines {
-                let is_related = line.runs.iter().any(|it| it == run || Some(*it) == parent);
-                if is_related && forks::contains(line, files, self.tips.get(run)).await? {
+            for timeline in &timelines {
+                let is_related = timeline.runs.iter().any(|it| it == run || Some(*it) == parent);
+                if is_related && forks::contains(timeline, files, self.tips.get(run)).await? {
                     continue 'runs;
                 }
             }
-            lines.push(self.line(*run));
+            timelines.push(self.timeline(*run));
             self.ends.push(*run);
         }
         Ok(())
@@ -179,12 +180,12 @@ impl Directory {
     ///
     /// If that run has no file left, the one before it counts as the parent in two cases. Either
     /// their versions meet, and nothing is missing. Or there is no backup from `run` on, so a
-    /// restore must start earlier. Then the line has a hole.
+    /// restore must start earlier. Then the timeline has a hole.
     fn parent(&self, run: u64) -> Option<u64> {
         let files = self.runs.get(&run)?;
         let Link::Continues(named) = files.first()?.name.link else { return None };
 
-        // A parent is always an earlier run, whatever a name says. So no line has a cycle.
+        // A parent is always an earlier run, whatever a name says. So no timeline has a cycle.
         let latest_possible = named.min(run.checked_sub(1)?);
         let (&found, found_files) = self.runs.range(..=latest_possible).next_back()?;
         if found == named {
@@ -201,31 +202,32 @@ impl Directory {
         is_needed.then_some(found)
     }
 
-    /// Returns a line for each run that no other run has taken over, the newest last.
-    pub fn lines(&self) -> Vec<Line> {
-        let mut lines: Vec<Line> = self.ends.iter().rev().map(|run| self.line(*run)).collect();
-        for at in 0..lines.len() {
-            lines[at].replaced_by = self.replacement(&lines[at], &lines[at + 1..]);
+    /// Returns a timeline for each run that no other run has taken over, the newest last.
+    pub fn timelines(&self) -> Vec<Timeline> {
+        let mut timelines: Vec<Timeline> =
+            self.ends.iter().rev().map(|run| self.timeline(*run)).collect();
+        for at in 0..timelines.len() {
+            timelines[at].replaced_by = self.replacement(&timelines[at], &timelines[at + 1..]);
         }
 
-        // Two lines of which neither has replaced the other are a fork.
-        let has_others = lines.len() > 1;
-        let is_forked = lines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
-        for line in &mut lines {
-            line.is_forked = is_forked;
+        // Two timelines of which neither has replaced the other are a fork.
+        let has_others = timelines.len() > 1;
+        let is_forked = timelines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
+        for timeline in &mut timelines {
+            timeline.is_forked = is_forked;
             if has_others {
-                line.name = format!("{}-{:x}", self.name, line.run());
+                timeline.name = format!("{}-{:x}", self.name, timeline.run());
             }
         }
-        lines
+        timelines
     }
 
-    /// Returns the start of the line that has replaced `line`, if `later` has one.
-    fn replacement(&self, line: &Line, later: &[Line]) -> Option<Link> {
-        let run = line.run();
-        // Versions only grow. A line that begins lower is that of a copy of the cluster.
-        let mut possible = later.iter().filter(|it| it.first_version() >= line.last_version());
-        if line.tip.is_none() {
+    /// Returns the start of the timeline that has replaced `timeline`, if `later` has one.
+    fn replacement(&self, timeline: &Timeline, later: &[Timeline]) -> Option<Link> {
+        let run = timeline.run();
+        // Versions only grow. A timeline that begins lower is that of a copy of the cluster.
+        let mut possible = later.iter().filter(|it| it.first_version() >= timeline.last_version());
+        if timeline.tip.is_none() {
             // A leader made a backup, and lost its leadership before the first segment.
             return possible.next().map(|it| it.link);
         }
@@ -236,8 +238,8 @@ impl Directory {
         possible.any(|it| it.runs.contains(&start)).then_some(link)
     }
 
-    /// Returns the line that ends with `run`.
-    fn line(&self, run: u64) -> Line {
+    /// Returns the timeline that ends with `run`.
+    fn timeline(&self, run: u64) -> Timeline {
         let mut pieces = Vec::new();
         let mut runs = Vec::new();
         let mut link = Link::Follows(0);
@@ -261,9 +263,9 @@ impl Directory {
         }
         pieces.sort_by_key(|it| (it.file.name.from, Reverse(it.to), it.file.name.latest_ms));
 
-        Line {
+        Timeline {
             name: self.name.clone(),
-            directory: self.place.clone(),
+            directory: self.path.clone(),
             replaced_by: None,
             pieces,
             tip: runs.iter().find_map(|run| self.tips.get(run)).cloned(),
@@ -271,7 +273,7 @@ impl Directory {
             link,
             is_forked: false,
             end: None,
-            facts: None,
+            manifest: None,
             disputed_from: None,
             recovered_until: None,
             begin: None,
@@ -280,12 +282,12 @@ impl Directory {
         }
     }
 
-    /// Reads the end of the newest line. `None` if that has no segment, or a damaged last one.
+    /// Reads the end of the newest timeline. `None` if that has no segment, or a damaged last one.
     pub fn end(&self) -> BoxFuture<'_, Result<Option<End>>> {
         Box::pin(async move {
-            let Some(line) = self.lines().pop() else { return Ok(None) };
-            let Some(file) = &line.tip else { return Ok(None) };
-            match read_head(&file.place, file.bytes).await {
+            let Some(timeline) = self.timelines().pop() else { return Ok(None) };
+            let Some(file) = &timeline.tip else { return Ok(None) };
+            match read_head(&file.path, file.bytes).await {
                 Ok(head) => Ok(Some(End {
                     run: file.name.run,
                     position: head.end,
@@ -293,8 +295,8 @@ impl Directory {
                     file: file.name.to_string(),
                     is_dropped: file.name.kind == Kind::Last,
                 })),
-                // A failure of the storage may pass. It must not begin a new line.
-                Err(error) if error.is::<PlaceError>() => Err(error),
+                // A failure of the storage may pass. It must not begin a new timeline.
+                Err(error) if error.is::<DestinationError>() => Err(error),
                 Err(error) => {
                     tracing::warn!(target: "quire::backup::history", %error, "an archive is damaged");
                     Ok(None)
@@ -306,48 +308,49 @@ impl Directory {
     /// Returns the files that no restore to a time from `start_ms` on needs, the oldest first.
     fn expired(&self, start_ms: u64) -> Vec<&Arc<File>> {
         let mut needed = BTreeSet::new();
-        for line in self.lines() {
-            // Only a line that has ended can expire as a whole. Any other may still be written, by
-            // this cluster or by a copy of it.
-            let has_ended = line.replaced_by.is_some() || line.is_dropped();
-            if has_ended && line.latest_ms() < start_ms {
+        for timeline in self.timelines() {
+            // Only a timeline that has ended can expire as a whole. Any other may still be written,
+            // by this cluster or by a copy of it.
+            let has_ended = timeline.replaced_by.is_some() || timeline.is_dropped();
+            if has_ended && timeline.latest_ms() < start_ms {
                 continue;
             }
 
             // A restore to `start_ms` begins with the newest backup before that time. Without
             // such a backup, all files are needed.
-            let base = line.backups().rev().find(|backup| backup.file.name.latest_ms <= start_ms);
+            let base =
+                timeline.backups().rev().find(|backup| backup.file.name.latest_ms <= start_ms);
             if let Some(base) = base {
                 needed.insert(base.file.name.to_string());
             }
-            for piece in &line.pieces {
+            for piece in &timeline.pieces {
                 if base.is_none_or(|base| piece.to > base.to) {
                     needed.insert(piece.file.name.to_string());
                 }
             }
 
             // The next leader goes on from the last segment.
-            if let Some(tip) = &line.tip {
+            if let Some(tip) = &timeline.tip {
                 needed.insert(tip.name.to_string());
             }
         }
 
-        // A file within the kept time stays, even if no line needs it.
+        // A file within the retention period stays, even if no timeline needs it.
         let old = self.runs.values().flatten().filter(|file| file.name.latest_ms < start_ms);
         let mut expired: Vec<_> = old.filter(|it| !needed.contains(&it.name.to_string())).collect();
         expired.sort_by_key(|file| (file.name.run, file.name.to, file.name.kind));
         expired
     }
 
-    /// True when [`Directory::expire`] may find work, if the kept time begins at `start_ms`.
+    /// True when [`Directory::expire`] may find work, if the retention period begins at `start_ms`.
     pub fn has_expired_files(&self, start_ms: u64) -> bool {
         !self.expired(start_ms).is_empty()
     }
 
     /// Returns the last time that two sides of a fork have, or 0.
     pub fn forked_until_ms(&self) -> u64 {
-        let sides = self.lines().into_iter().filter(Line::is_fork);
-        let mut ends: Vec<u64> = sides.map(|line| line.latest_ms()).collect();
+        let sides = self.timelines().into_iter().filter(Timeline::is_fork);
+        let mut ends: Vec<u64> = sides.map(|timeline| timeline.latest_ms()).collect();
         ends.sort_unstable();
         ends.into_iter().nth_back(1).unwrap_or(0)
     }
@@ -356,23 +359,19 @@ impl Directory {
         self.runs.values().map(Vec::len).sum()
     }
 
-    /// Removes what is older than `keep_ms`, by this machine's clock and by that of the place.
-    /// Returns the files that are left.
-    pub fn expire(
-        place: Place,
-        now_ms: u64,
-        keep_ms: u64,
-    ) -> BoxFuture<'static, Result<Directory>> {
+    /// Removes what is older than `keep_ms`, by this machine's clock and by that of the
+    /// destination. Returns the files that are left.
+    pub fn expire(path: Place, now_ms: u64, keep_ms: u64) -> BoxFuture<'static, Result<Directory>> {
         Box::pin(async move {
-            let listed = Directory::list(place.clone()).await?;
+            let listed = Directory::list(path.clone()).await?;
             if !listed.has_expired_files(now_ms.saturating_sub(keep_ms)) {
                 return Ok(listed);
             }
 
             // A clock that is far ahead would remove the whole history. So learn the time of the
             // destination too, from a new file, and take the earlier of the two.
-            let stamped = place.join(CLOCK).put(now_ms.to_string().into()).await;
-            let listed = Directory::list(place.clone()).await?;
+            let stamped = path.join(CLOCK).put(now_ms.to_string().into()).await;
+            let listed = Directory::list(path.clone()).await?;
             // A full disk takes no file, and only this removal can make room there. The time of
             // the newest file that it has is safe too, because the true time is later.
             let destination_ms =
@@ -381,11 +380,11 @@ impl Directory {
 
             // No restore to a time that is still kept needs these files.
             for file in listed.expired(now_ms.saturating_sub(keep_ms)) {
-                file.place.remove().await?;
+                file.path.remove().await?;
             }
-            place.join(CLOCK).remove().await?;
-            place.remove_if_empty().await;
-            Directory::list(place).await
+            path.join(CLOCK).remove().await?;
+            path.remove_if_empty().await;
+            Directory::list(path).await
         })
     }
 }

@@ -1,20 +1,19 @@
-//! Tells a run that only repeats the commits of a line from a run with another history.
+//! Tells a run that only repeats the commits of a timeline from a run with another history.
 //!
 //! A deposed leader can write a last segment after its successor has begun. A copy of the cluster
 //! writes other commits under the same versions. The heads of their files differ, and no private
 //! key is needed to read those.
 //!
-//! *Invariant*: a run that may be a fork counts as one. A restore then asks, and no file of it
-//! expires.
+//! *Invariant*: in doubt, a run is a fork. A restore then asks, and no file of it expires.
 
 use std::sync::Arc;
 
 use anyhow::Result;
 
-use super::line::{File, Line, Piece};
 use super::name::{Kind, began_ms};
 use super::segment::{Head, read_head};
-use crate::place::PlaceError;
+use super::timeline::{File, Piece, Timeline};
+use crate::place::DestinationError;
 
 /// The clocks of two members may differ by this much.
 const SKEW_MS: u64 = 100;
@@ -27,9 +26,11 @@ const HEADS_MAX: usize = 64;
 
 /// Returns `None` for a file that is damaged, or was merged since the listing.
 async fn head_of(file: &File) -> Result<Option<Head>> {
-    match read_head(&file.place, file.bytes).await {
+    match read_head(&file.path, file.bytes).await {
         Ok(head) => Ok(Some(head)),
-        Err(error) if error.is::<PlaceError>() && !PlaceError::is_missing(&error) => Err(error),
+        Err(error) if error.is::<DestinationError>() && !DestinationError::is_missing(&error) => {
+            Err(error)
+        }
         Err(_) => Ok(None),
     }
 }
@@ -63,37 +64,38 @@ pub(super) async fn last_segment(files: &[Arc<File>]) -> Result<Option<Arc<File>
     Ok(newest.map(|(_, file)| file.clone()))
 }
 
-/// True when `line` has the whole history of an earlier run. `files` are those of that run, and
+/// True when `timeline` has the whole history of an earlier run. `files` are those of that run, and
 /// `tip` is its last segment.
 pub(super) async fn contains(
-    line: &Line,
+    timeline: &Timeline,
     files: &[Arc<File>],
     tip: Option<&Arc<File>>,
 ) -> Result<bool> {
-    if files.iter().any(|it| it.name.to > line.last_version()) {
+    if files.iter().any(|it| it.name.to > timeline.last_version()) {
         return Ok(false);
     }
     let Some(tip) = tip else { return Ok(true) };
     let version = tip.name.to;
     if tip.name.kind == Kind::Last {
-        return Ok(line.is_dropped() && line.last_version() == version);
+        return Ok(timeline.is_dropped() && timeline.last_version() == version);
     }
 
     // The usual case needs no request: a later run begins exactly where this one ended.
-    let later: Vec<&Piece> = line.segments().filter(|it| it.file.name.run > tip.name.run).collect();
+    let later: Vec<&Piece> =
+        timeline.segments().filter(|it| it.file.name.run > tip.name.run).collect();
     let next: Vec<&Piece> =
         later.iter().copied().filter(|it| it.file.name.from == version).collect();
     if next.iter().any(|it| it.file.name.earliest_ms == tip.name.latest_ms) {
         return Ok(true);
     }
 
-    let successor = line.runs.iter().rfind(|run| **run > tip.name.run);
+    let successor = timeline.runs.iter().rfind(|run| **run > tip.name.run);
     let successor_ms = successor.map_or(0, |run| began_ms(*run));
     let Some(own) = head_of(tip).await? else {
         return Ok(tip.name.latest_ms <= successor_ms + OVERLAP_MAX_MS);
     };
 
-    // The line must have the run's last version, with the same content.
+    // The timeline must have the run's last version, with the same content.
     for piece in next.iter().take(HEADS_MAX) {
         match head_of(&piece.file).await? {
             Some(head) if head.begin == own.end => return Ok(true),
@@ -109,9 +111,9 @@ pub(super) async fn contains(
         return Ok(false);
     }
 
-    // The run must not say that this version was still the newest when the line had another one.
+    // The run must not say that this version was still the newest when the timeline had another.
     let Some(after) = later.iter().find(|it| (it.file.name.from..it.to).contains(&version)) else {
-        let has_more = line.last_version() > version;
+        let has_more = timeline.last_version() > version;
         return Ok(!has_more || own.end.time.ms <= successor_ms + OVERLAP_MAX_MS);
     };
     let next_commit_ms = head_of(&after.file).await?.map_or(u64::MAX, |head| {

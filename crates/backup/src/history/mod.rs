@@ -2,8 +2,8 @@
 //! docs/format.md has the files, and docs/decisions/0065 the reasons.
 //!
 //! A *run* is what one leader has written without a break. A *timeline* is a run with the runs that
-//! it continues: one unbroken history, as in PostgreSQL. A *span* is a range of versions of a line
-//! that can be restored.
+//! it continues: one unbroken history, as in PostgreSQL. A *span* is a range of versions of a
+//! timeline that can be restored.
 //!
 //! Each file uses only those above it.
 //!
@@ -12,14 +12,14 @@
 //! | `name` | what the name of a file says |
 //! | `segment` | the bytes of a segment |
 //! | `root` | the directory of all archives at a destination, and its mark |
-//! | `facts` | a cluster's name, its databases, and the clusters that it was recovered from |
-//! | `line` | a line and its files |
+//! | `manifest` | a cluster's name, its databases, and the clusters that it was recovered from |
+//! | `timeline` | a timeline and its files |
 //! | `forks` | tells a run that repeats commits from one with another history |
-//! | `directory` | lists the files of a database, joins them to lines, and removes old ones |
+//! | `directory` | lists the files of a database, joins them to timelines, and removes old ones |
 //! | `writer` | adds files, and merges small ones |
 //! | `summary` | spans and notable commits, for an operator |
 //! | `condition` | what the leader finds when it looks at its own files |
-//! | `rebuild` | makes an SQLite file of one version, and checks a line |
+//! | `rebuild` | makes an SQLite file of one version, and checks a timeline |
 //! | `details` | replays commits, to find their SQL, their tables and their rows |
 //! | `choosing` | finds the versions that an operator means |
 //!
@@ -30,9 +30,8 @@ mod choosing;
 mod condition;
 mod details;
 mod directory;
-mod facts;
 mod forks;
-mod line;
+mod manifest;
 mod name;
 mod rebuild;
 mod root;
@@ -40,6 +39,7 @@ mod segment;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod writer;
 
 pub use crate::format::Predecessor;
@@ -55,8 +55,7 @@ pub use condition::{Condition, Witness};
 pub use details::walk::{Step, Walk, version_near};
 pub use details::{REPLAYED_BYTES_MAX, add_details};
 pub use directory::{Directory, End};
-pub use facts::{Ancestor, Facts, Known, Leader, Origin};
-pub use line::Line;
+pub use manifest::{Ancestor, Known, Leader, Manifest, Origin};
 pub use name::{Link, began_ms};
 pub use rebuild::{Rebuilt, is_outdated, lacks_start, rebuild, verify};
 pub use root::{
@@ -64,4 +63,5 @@ pub use root::{
 };
 pub use segment::{Batch, Commit, PageUse, Position, Time};
 pub use summary::{Notable, Report, Span, SpanEnd, report, show_time, spans};
+pub use timeline::Timeline;
 pub use writer::{Run, Writer};

@@ -16,13 +16,13 @@ use tempfile::NamedTempFile;
 use quire_base::codec::Reader;
 use quire_store::pages::{ChangedPage, PageNo, page_hash};
 
-use super::line::{Line, Piece};
 use super::segment::{self, Record, read_head};
 use super::summary::{show_time, spans};
+use super::timeline::{Piece, Timeline};
 use crate::encryption::{Identities, KeyError};
 use crate::file::{BackupReader, read_header};
 use crate::format::Header;
-use crate::place::{Place, PlaceError};
+use crate::place::{DestinationError, Place};
 use crate::scratch;
 
 /// Size of the changed pages that wait in memory.
@@ -31,7 +31,7 @@ const CHANGED_BYTES_MAX: usize = 64 << 20;
 /// Bytes that are hashed at a time. Each page size divides it.
 const READ_BYTES: usize = 1 << 20;
 
-/// The files of a line do not lead to the wanted version.
+/// The files of a timeline do not lead to the wanted version.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 struct Hole {
@@ -42,20 +42,21 @@ struct Hole {
     reached: Option<u64>,
 }
 
-/// True for the error of a line that has lost its start.
+/// True for the error of a timeline that has lost its start.
 pub fn lacks_start(error: &anyhow::Error) -> bool {
     error.downcast_ref().is_some_and(|hole: &Hole| hole.reached.is_none())
 }
 
 /// True for an error that a new listing may cure, because a leader has merged files meanwhile.
 pub fn is_outdated(error: &anyhow::Error) -> bool {
-    error.downcast_ref().is_some_and(|hole: &Hole| hole.is_missing) || PlaceError::is_missing(error)
+    error.downcast_ref().is_some_and(|hole: &Hole| hole.is_missing)
+        || DestinationError::is_missing(error)
 }
 
 /// True for an error about a file's content. Another file cannot cure a failure of the storage, of
 /// the keys or of the local disk.
 pub(super) fn is_damage(error: &anyhow::Error) -> bool {
-    !(error.is::<PlaceError>() || error.is::<KeyError>() || error.is::<io::Error>())
+    !(error.is::<DestinationError>() || error.is::<KeyError>() || error.is::<io::Error>())
 }
 
 /// A temporary SQLite file with one version of a database.
@@ -76,10 +77,10 @@ pub struct Rebuilt {
 impl Rebuilt {
     /// Copies the pages of a backup into a new temporary file in `directory`.
     async fn from_backup(backup: &Piece, keys: &Identities, directory: &Path) -> Result<Rebuilt> {
-        let mut reader = BackupReader::open(&backup.file.place, keys).await?;
+        let mut reader = BackupReader::open(&backup.file.path, keys).await?;
         let Header { version, digest, page_size, pages, .. } = *reader.header();
         // The backup was chosen by its name alone.
-        ensure!(version == backup.to, "{} has the version {version}", backup.file.place);
+        ensure!(version == backup.to, "{} has the version {version}", backup.file.path);
 
         let mut file = tempfile::Builder::new().prefix(".quire-").tempfile_in(directory)?;
         while let Some(pages) = reader.next().await? {
@@ -161,7 +162,7 @@ impl Rebuilt {
 
     /// Applies the commits of a segment, but none after the version `to`.
     async fn replay(&mut self, segment: &Piece, to: u64, keys: &Identities) -> Result<()> {
-        let file = &segment.file.place;
+        let file = &segment.file.path;
         // A segment can begin before the backup, and end after the wanted version.
         let wanted = self.version..segment.to.min(to);
         let mut apply_if_wanted = |_: &segment::Head, record: Record<'_>| -> Result<()> {
@@ -203,24 +204,24 @@ impl Rebuilt {
     }
 }
 
-/// Makes a temporary file in `directory` with a version of the line.
+/// Makes a temporary file in `directory` with a version of the timeline.
 pub async fn rebuild(
-    line: &Line,
+    timeline: &Timeline,
     version: u64,
     keys: &Identities,
     directory: &Path,
 ) -> Result<Rebuilt> {
-    // Each attempt that meets a damaged file takes it out of this copy of the line.
-    let mut line = line.clone();
+    // Each attempt that meets a damaged file takes it out of this copy of the timeline.
+    let mut timeline = timeline.clone();
     let mut faults = Vec::new();
     loop {
         // Begin with the newest backup that is not past the version.
-        let Some(backup) = line.backups().rev().find(|backup| backup.to <= version) else {
-            return Err(explain_hole(&line, None, &faults).await);
+        let Some(backup) = timeline.backups().rev().find(|backup| backup.to <= version) else {
+            return Err(explain_hole(&timeline, None, &faults).await);
         };
-        let (segments, reached) = line.chain(backup.to, version);
+        let (segments, reached) = timeline.chain(backup.to, version);
         if reached != version {
-            return Err(explain_hole(&line, Some(reached), &faults).await);
+            return Err(explain_hole(&timeline, Some(reached), &faults).await);
         }
 
         let BuildError { piece, error } =
@@ -230,14 +231,14 @@ pub async fn rebuild(
             };
 
         // After a change of keys, the older files may lead to the same version.
-        let earlier = line.backups().rev().filter(|it| it.to <= version).nth(1);
+        let earlier = timeline.backups().rev().filter(|it| it.to <= version).nth(1);
         if error.is::<KeyError>()
             && !keys.is_empty()
             && piece.is_some_and(Piece::is_backup)
-            && earlier.is_some_and(|earlier| line.chain(earlier.to, version).1 == version)
+            && earlier.is_some_and(|earlier| timeline.chain(earlier.to, version).1 == version)
         {
             let locked = backup.file.clone();
-            line.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &locked));
+            timeline.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &locked));
             continue;
         }
 
@@ -247,7 +248,7 @@ pub async fn rebuild(
         {
             faults.push(format!("{error:#}"));
             let damaged = piece.file.clone();
-            line.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
+            timeline.pieces.retain(|piece| !Arc::ptr_eq(&piece.file, &damaged));
         } else if error.is::<io::Error>() {
             return Err(error).context(scratch::cannot_write(directory));
         } else {
@@ -286,39 +287,44 @@ async fn build<'a>(
     Ok(rebuilt)
 }
 
-/// Returns the error for a line that leads only to the version `reached`, or has no early backup.
-/// `faults` are the damaged files that were taken out of the line.
-async fn explain_hole(line: &Line, reached: Option<u64>, faults: &[String]) -> anyhow::Error {
+/// Returns the error for a timeline that leads only to the version `reached`, or has no early
+/// backup. `faults` are the damaged files that were taken out of the timeline.
+async fn explain_hole(
+    timeline: &Timeline,
+    reached: Option<u64>,
+    faults: &[String],
+) -> anyhow::Error {
     let left = match reached {
         Some(last) => format!("the last version before it that can be reached is {last}"),
         None => "no version before it can be reached".to_owned(),
     };
     let is_missing = faults.is_empty();
-    let cause = if is_missing { name_missing(line, reached).await } else { faults.join("; ") };
+    let cause = if is_missing { name_missing(timeline, reached).await } else { faults.join("; ") };
     Hole { text: format!("{cause}: {left}"), is_missing, reached }.into()
 }
 
 /// Returns the first segment that begins later than the version `after`, or else the first of all.
-fn segment_after(line: &Line, after: Option<u64>) -> Option<&Piece> {
-    line.segments().find(|segment| after.is_none_or(|after| segment.file.name.from > after))
+fn segment_after(timeline: &Timeline, after: Option<u64>) -> Option<&Piece> {
+    timeline.segments().find(|segment| after.is_none_or(|after| segment.file.name.from > after))
 }
 
 /// Names the file that should follow the version `after`, or else the first backup.
-async fn name_missing(line: &Line, after: Option<u64>) -> String {
-    let Some(Piece { file, .. }) = segment_after(line, after) else {
+async fn name_missing(timeline: &Timeline, after: Option<u64>) -> String {
+    let Some(Piece { file, .. }) = segment_after(timeline, after) else {
         return "a file is missing".to_owned();
     };
-    match read_head(&file.place, file.bytes).await {
-        Ok(head) => format!("the file {}, before {}, is missing", head.previous, file.place),
-        Err(_) => format!("the file before {} is missing", file.place),
+    match read_head(&file.path, file.bytes).await {
+        Ok(head) => format!("the file {}, before {}, is missing", head.previous, file.path),
+        Err(_) => format!("the file before {} is missing", file.path),
     }
 }
 
 /// Names the times that lie between two segments of one version, and that no segment has. The lost
 /// file had no commit, but it may have had a rename.
-fn name_lost_times(line: &Line) -> Vec<String> {
-    let first_backup = line.backups().next().map_or(u64::MAX, |backup| backup.file.name.latest_ms);
-    let mut names: Vec<_> = line.segments().map(|segment| &segment.file.name).collect();
+fn name_lost_times(timeline: &Timeline) -> Vec<String> {
+    let first_backup =
+        timeline.backups().next().map_or(u64::MAX, |backup| backup.file.name.latest_ms);
+    let mut names: Vec<_> = timeline.segments().map(|segment| &segment.file.name).collect();
     names.sort_by_key(|name| name.earliest_ms);
     let Some(mut latest) = names.first().copied() else { return Vec::new() };
 
@@ -340,7 +346,7 @@ fn name_lost_times(line: &Line) -> Vec<String> {
 
 /// Reads a file with all checks. If its content cannot be decrypted, this checks only its header.
 async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<()> {
-    let file = &piece.file.place;
+    let file = &piece.file.path;
     let size = piece.file.bytes;
     match (piece.is_backup(), can_read) {
         (true, true) => BackupReader::open(file, keys).await?.verify().await.map(drop),
@@ -350,46 +356,48 @@ async fn check_file(piece: &Piece, keys: &Identities, can_read: bool) -> Result<
     }
 }
 
-/// Reads each file, and replays each span. Removes the damaged files from `line`. Returns the
+/// Reads each file, and replays each span. Removes the damaged files from `timeline`. Returns the
 /// faults, and whether the content was checked: that needs the key of an encrypted archive.
 pub async fn verify(
-    line: &mut Line,
+    timeline: &mut Timeline,
     keys: &Identities,
     directory: &Path,
 ) -> Result<(Vec<String>, bool)> {
-    let can_read = !keys.is_empty() || line.pieces.iter().all(|it| !it.file.name.is_encrypted);
+    let can_read = !keys.is_empty() || timeline.pieces.iter().all(|it| !it.file.name.is_encrypted);
     let mut faults = Vec::new();
 
     // A file is missing if a segment begins after the end of a span, or if there is no backup.
-    let mut ends: Vec<_> = spans(line).iter().map(|span| Some(span.last_version)).collect();
-    if line.backups().next().is_none() {
+    let mut ends: Vec<_> = spans(timeline).iter().map(|span| Some(span.last_version)).collect();
+    if timeline.backups().next().is_none() {
         ends.push(None);
     }
     for end in ends {
-        if segment_after(line, end).is_some() {
-            faults.push(name_missing(line, end).await);
+        if segment_after(timeline, end).is_some() {
+            faults.push(name_missing(timeline, end).await);
         }
     }
-    faults.extend(name_lost_times(line));
+    faults.extend(name_lost_times(timeline));
 
     // Check each file alone.
     let mut sound = Vec::new();
-    for piece in &line.pieces {
+    for piece in &timeline.pieces {
         match check_file(piece, keys, can_read).await {
             Ok(()) => sound.push(piece.clone()),
             Err(error) if is_damage(&error) => faults.push(format!("{error:#}")),
             Err(error) => return Err(error),
         }
     }
-    line.pieces = sound;
+    timeline.pieces = sound;
     if !can_read {
         return Ok((faults, can_read));
     }
 
     // Only a replay shows that the sound files fit together.
-    for span in spans(line) {
-        let Some(backup) = line.backups().find(|it| it.to == span.first_version) else { continue };
-        let (segments, _) = line.chain(span.first_version, span.last_version);
+    for span in spans(timeline) {
+        let Some(backup) = timeline.backups().find(|it| it.to == span.first_version) else {
+            continue;
+        };
+        let (segments, _) = timeline.chain(span.first_version, span.last_version);
         match build(backup, &segments, span.last_version, keys, directory).await {
             Ok(_) => {}
             Err(BuildError { error, .. }) if is_damage(&error) => faults.push(format!("{error:#}")),

@@ -5,7 +5,7 @@ use anyhow::{Result, ensure};
 
 use quire_base::DatabaseId;
 
-use crate::place::{Place, PlaceError};
+use crate::place::{DestinationError, Place};
 
 /// No database can have this name, so backups may use the same prefix.
 const ROOT: &str = "_archive";
@@ -63,14 +63,14 @@ pub async fn check_mark(archive: &Place) -> Result<()> {
     Ok(())
 }
 
-/// Fails if `place` may be a mount point without its storage. If only the mark is gone, and the
-/// archive's `directory` is there, this writes the mark again.
-pub async fn check_storage(place: &Place, directory: &Place) -> Result<()> {
-    let Err(error) = check_mark(place).await else { return Ok(()) };
+/// Fails if `destination` may be a mount point without its storage. If only the mark is gone, and
+/// the archive's `directory` is there, this writes the mark again.
+pub async fn check_storage(destination: &Place, directory: &Place) -> Result<()> {
+    let Err(error) = check_mark(destination).await else { return Ok(()) };
 
-    let is_mark_missing = !error.is::<PlaceError>();
+    let is_mark_missing = !error.is::<DestinationError>();
     if is_mark_missing && directory.is_directory().await? {
-        return renew_mark(place).await;
+        return renew_mark(destination).await;
     }
     Err(error)
 }

@@ -8,11 +8,11 @@ use anyhow::Result;
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use super::line::{Line, Piece};
 use super::name::Link;
 use super::root::REQUESTS_MAX;
 use super::segment::{Commit, Head, read_head};
-use crate::place::PlaceError;
+use super::timeline::{Piece, Timeline};
+use crate::place::DestinationError;
 
 /// A summary has the newest changes of the schema, the largest other commits, and the first faults.
 const SCHEMA_CHANGES_MAX: usize = 100;
@@ -42,7 +42,8 @@ pub enum SpanEnd {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Span {
-    pub line: String,
+    #[serde(rename = "line")]
+    pub timeline: String,
     pub database: String,
     pub first_version: u64,
     pub first_ms: u64,
@@ -53,36 +54,37 @@ pub struct Span {
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Span { line, database, first_version, last_version, .. } = self;
+        let Span { timeline, database, first_version, last_version, .. } = self;
         let first = show_time(self.first_ms);
         let last = show_time(self.last_ms);
         write!(f, "{database} from version {first_version} at {first} ")?;
-        write!(f, "to version {last_version} at {last} (line {line})")
+        write!(f, "to version {last_version} at {last} (timeline {timeline})")
     }
 }
 
-/// Returns the ranges of versions that a line can restore. Each begins with a backup.
-pub fn spans(line: &Line) -> Vec<Span> {
+/// Returns the ranges of versions that a timeline can restore. Each begins with a backup.
+pub fn spans(timeline: &Timeline) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
-    for backup in line.backups() {
+    for backup in timeline.backups() {
         if spans.last().is_some_and(|span| backup.to <= span.last_version) {
             continue;
         }
-        let (_, last_version) = line.chain(backup.to, u64::MAX);
-        let inside = line.pieces.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
+        let (_, last_version) = timeline.chain(backup.to, u64::MAX);
+        let inside =
+            timeline.pieces.iter().filter(|it| (backup.to..=last_version).contains(&it.to));
         spans.push(Span {
-            line: line.name.clone(),
-            database: line.database().to_owned(),
+            timeline: timeline.name.clone(),
+            database: timeline.database().to_owned(),
             first_version: backup.to,
             first_ms: backup.file.name.latest_ms,
             last_version,
             last_ms: inside.map(|it| it.file.name.latest_ms).max().unwrap_or(0),
-            end: match line.replaced_by {
-                _ if line.segments().any(|it| it.to > last_version) => SpanEnd::MissingFile,
-                _ if line.is_dropped() => SpanEnd::Dropped,
+            end: match timeline.replaced_by {
+                _ if timeline.segments().any(|it| it.to > last_version) => SpanEnd::MissingFile,
+                _ if timeline.is_dropped() => SpanEnd::Dropped,
                 Some(Link::Gap(_)) => SpanEnd::Gap,
                 Some(_) => SpanEnd::Off,
-                None if line.is_off() => SpanEnd::Off,
+                None if timeline.is_off() => SpanEnd::Off,
                 None => SpanEnd::Open,
             },
         });
@@ -95,7 +97,8 @@ pub fn spans(line: &Line) -> Vec<Span> {
 pub struct Notable {
     #[serde(flatten)]
     pub commit: Commit,
-    pub line: String,
+    #[serde(rename = "line")]
+    pub timeline: String,
     /// Statements that lead from the schema before the commit to the one after it.
     pub sql: Option<String>,
     /// The tables that it wrote to, first those with the most changed pages.
@@ -128,33 +131,34 @@ impl Report {
     }
 }
 
-/// Returns the name of the line, and the notable commits that one of its segments has for it.
-async fn notable_in((line, piece): (String, Piece)) -> Result<(String, Vec<Commit>)> {
-    let Head { mut notable, .. } = read_head(&piece.file.place, piece.file.bytes).await?;
+/// Returns the name of the timeline, and the notable commits that one of its segments has for it.
+async fn notable_in((timeline, piece): (String, Piece)) -> Result<(String, Vec<Commit>)> {
+    let Head { mut notable, .. } = read_head(&piece.file.path, piece.file.bytes).await?;
     notable.retain(|commit| commit.version <= piece.to);
-    Ok((line, notable))
+    Ok((timeline, notable))
 }
 
 /// Reads the head of each segment.
-pub async fn report(lines: &[Line]) -> Result<Report> {
-    let mut report = Report { spans: lines.iter().flat_map(spans).collect(), ..Report::default() };
+pub async fn report(timelines: &[Timeline]) -> Result<Report> {
+    let mut report =
+        Report { spans: timelines.iter().flat_map(spans).collect(), ..Report::default() };
     let mut pieces = Vec::new();
-    for line in lines {
-        for backup in line.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
-            report.faults.push(format!("{} is cut short: it is empty", backup.file.place));
+    for timeline in timelines {
+        for backup in timeline.backups().filter(|it| it.file.bytes == 0).take(FAULTS_MAX) {
+            report.faults.push(format!("{} is cut short: it is empty", backup.file.path));
         }
-        pieces.extend(line.segments().map(|piece| (line.name.clone(), piece.clone())));
+        pieces.extend(timeline.segments().map(|piece| (timeline.name.clone(), piece.clone())));
     }
 
     let mut heads = stream::iter(pieces).map(notable_in).buffered(REQUESTS_MAX);
     let mut changes = Vec::<Notable>::new();
     let mut largest = Vec::<Notable>::new();
     while let Some(read) = heads.next().await {
-        let (line, commits) = match read {
+        let (timeline, commits) = match read {
             Ok(read) => read,
             // It was merged or has expired meanwhile.
-            Err(error) if PlaceError::is_missing(&error) => continue,
-            Err(error) if error.is::<PlaceError>() => return Err(error),
+            Err(error) if DestinationError::is_missing(&error) => continue,
+            Err(error) if error.is::<DestinationError>() => return Err(error),
             Err(error) => {
                 report.add_fault(error.to_string());
                 continue;
@@ -162,9 +166,9 @@ pub async fn report(lines: &[Line]) -> Result<Report> {
         };
         for commit in commits {
             let list = if commit.changes_schema { &mut changes } else { &mut largest };
-            // Two lines share the commits before their fork.
+            // Two timelines share the commits before their fork.
             if list.iter().all(|known| known.commit != commit) {
-                list.push(Notable { commit, line: line.clone(), sql: None, tables: None });
+                list.push(Notable { commit, timeline: timeline.clone(), sql: None, tables: None });
             }
         }
         changes.sort_by_key(|it| Reverse((it.commit.time_ms, it.commit.version)));

@@ -84,18 +84,18 @@ impl Archive {
         Ok(Archive { dir, to, keys: Identities::parse(&private)?, now_ms: Cell::new(0) })
     }
 
-    fn place(&self) -> Place {
+    fn destination(&self) -> Place {
         directory_of(&Place::local(self.dir.path()), "c", 1)
     }
 
     fn files(&self) -> Result<Vec<std::path::PathBuf>> {
-        let entries = std::fs::read_dir(self.place().to_string())?;
+        let entries = std::fs::read_dir(self.destination().to_string())?;
         Ok(entries.map(|entry| entry.map(|it| it.path())).collect::<Result<_, _>>()?)
     }
 
     /// Does what a new leader does.
     async fn resume(&self) -> Result<(Run, Writer, Position)> {
-        let listed = Directory::list(self.place()).await?;
+        let listed = Directory::list(self.destination()).await?;
         if let Some(end) = listed.end().await? {
             let now_ms = end.position.time.ms.max(self.now_ms.get());
             let run = Run::begin(&listed, Link::Continues(end.run), now_ms, 0);
@@ -128,14 +128,14 @@ impl Archive {
         Ok(())
     }
 
-    async fn lines(&self) -> Result<Vec<Line>> {
-        lines_of_shop(self.dir.path()).await
+    async fn timelines(&self) -> Result<Vec<Timeline>> {
+        timelines_of_shop(self.dir.path()).await
     }
 
     async fn restore(&self, as_of: AsOf) -> Result<Vec<u8>> {
-        let lines = self.lines().await?;
-        let choice = select(&lines, &shop_at(as_of), &self.keys).await?;
-        let rebuilt = rebuild(choice.line, choice.version, &self.keys, self.dir.path()).await?;
+        let timelines = self.timelines().await?;
+        let choice = select(&timelines, &shop_at(as_of), &self.keys).await?;
+        let rebuilt = rebuild(choice.timeline, choice.version, &self.keys, self.dir.path()).await?;
         Ok(std::fs::read(rebuilt.file.path())?)
     }
 
@@ -144,11 +144,11 @@ impl Archive {
     }
 
     async fn faults(&self) -> Result<Vec<String>> {
-        Ok(verify(&mut self.lines().await?[0], &self.keys, self.dir.path()).await?.0)
+        Ok(verify(&mut self.timelines().await?[0], &self.keys, self.dir.path()).await?.0)
     }
 }
 
-async fn lines_of_shop(directory: &Path) -> Result<Vec<Line>> {
+async fn timelines_of_shop(directory: &Path) -> Result<Vec<Timeline>> {
     Ok(Survey::read(&Place::local(directory), Some("shop")).await?.require_directories()?.lines)
 }
 
@@ -157,7 +157,7 @@ fn shop_at(as_of: AsOf) -> Wanted<'static> {
         database: "shop",
         as_of,
         from_cluster: None,
-        lines: &[],
+        timelines: &[],
         own: None,
         is_own_meant: false,
         accepts_off: false,
@@ -175,7 +175,7 @@ fn a_power_cut_at_each_step_loses_nothing() -> Result<()> {
         let (archive, mut left) = (Archive::new(false)?, steps);
         let mut work = Box::pin(async {
             archive.write_to(12).await?;
-            Directory::expire(archive.place(), 12_000, 3000).await.map(drop)
+            Directory::expire(archive.destination(), 12_000, 3000).await.map(drop)
         });
         // The end of a runtime waits for the step that has begun.
         let is_done = runtime().block_on(std::future::poll_fn(|context| {
@@ -190,7 +190,8 @@ fn a_power_cut_at_each_step_loses_nothing() -> Result<()> {
         }))?;
         drop(work);
         runtime().block_on(async {
-            let has_begun_expiry = archive.lines().await?.iter().any(|it| it.last_version() == 12);
+            let has_begun_expiry =
+                archive.timelines().await?.iter().any(|it| it.last_version() == 12);
             archive.write_to(14).await?;
             for version in if has_begun_expiry { 8 } else { 0 }..=14 {
                 assert_eq!(archive.restore(AsOf::Version(version)).await?, pages(version, 0));
@@ -223,7 +224,7 @@ fn merged_files_keep_each_commit_and_its_time() -> Result<()> {
             }
             assert!(archive.refusal(AsOf::Time(25_000)).await.contains("to version 24 at"));
             let commits =
-                report(&archive.lines().await?).await?.commits.into_iter().map(|it| it.commit);
+                report(&archive.timelines().await?).await?.commits.into_iter().map(|it| it.commit);
             let changes: Vec<_> =
                 commits.filter(|it| it.changes_schema).map(|it| it.version).collect();
             assert_eq!(changes, [4, 8, 12, 16, 20, 24]);
@@ -283,9 +284,9 @@ fn a_damaged_backup_gives_way_to_the_one_before() -> Result<()> {
 
 /// A deposed leader repeats commits. A copy of the cluster makes other ones.
 #[test]
-fn an_overlap_is_one_line_and_a_fork_is_two() -> Result<()> {
+fn an_overlap_is_one_timeline_and_a_fork_is_two() -> Result<()> {
     runtime().block_on(async {
-        for (fork, count, lines) in [(0, 2, 1), (1, 10, 2)] {
+        for (fork, count, timelines) in [(0, 2, 1), (1, 10, 2)] {
             let archive = Archive::new(false)?;
             archive.write_to(2).await?;
             archive.write_to(4).await?;
@@ -300,16 +301,16 @@ fn an_overlap_is_one_line_and_a_fork_is_two() -> Result<()> {
             (0..count).for_each(|_| commit(&mut batch, fork, true));
             old.append(batch, &archive.to).await?;
 
-            assert_eq!(archive.lines().await?.len(), lines);
+            assert_eq!(archive.timelines().await?.len(), timelines);
             assert_eq!(archive.restore(AsOf::Version(3)).await?, pages(3, 0));
             if fork == 0 {
                 assert_eq!(archive.restore(AsOf::Time(5500)).await?, pages(5, 0));
                 continue;
             }
             assert!(archive.refusal(AsOf::Time(5500)).await.contains("fits several histories"));
-            Directory::expire(archive.place(), 1_000_000, 1000).await?;
-            for (line, fork) in archive.lines().await?.iter().zip([1, 0]) {
-                let rebuilt = rebuild(line, 14, &archive.keys, archive.dir.path()).await?;
+            Directory::expire(archive.destination(), 1_000_000, 1000).await?;
+            for (timeline, fork) in archive.timelines().await?.iter().zip([1, 0]) {
+                let rebuilt = rebuild(timeline, 14, &archive.keys, archive.dir.path()).await?;
                 assert_eq!(std::fs::read(rebuilt.file.path())?, pages(14, fork));
             }
         }
@@ -324,7 +325,7 @@ fn a_fork_is_found_without_a_clock_and_without_a_key() -> Result<()> {
     runtime().block_on(async {
         let archive = Archive::new(true)?;
         archive.write_to(4).await?;
-        let listed = Directory::list(archive.place()).await?;
+        let listed = Directory::list(archive.destination()).await?;
         let (_, mut first, at) = archive.resume().await?;
         let run = Run::begin(&listed, Link::Continues(listed.last_run()), 9_000_000, 0);
         let mut second = Writer::new(run, "shop".into(), String::new());
@@ -357,51 +358,51 @@ fn the_last_name_does_not_depend_on_a_clock() -> Result<()> {
             writer.rename(name.into());
             writer.append(batch, &archive.to).await?;
         }
-        assert_eq!(archive.lines().await?[0].database(), "store");
+        assert_eq!(archive.timelines().await?[0].database(), "store");
 
         // The next leader goes on from that file, and makes no fork.
         archive.write_to(6).await?;
-        assert_eq!(archive.lines().await?.len(), 1);
+        assert_eq!(archive.timelines().await?.len(), 1);
         Ok(())
     })
 }
 
 #[test]
-fn the_stored_facts_of_a_restored_cluster_say_what_it_continues() -> Result<()> {
+fn the_stored_manifest_of_a_restored_cluster_says_what_it_continues() -> Result<()> {
     let sample = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/facts");
     let text = std::fs::read_to_string(sample.join("restored.json"))?;
-    let facts: Facts = serde_json::from_str(&text)?;
+    let manifest: Manifest = serde_json::from_str(&text)?;
 
-    assert_eq!(facts.restored_from[0].cluster, "3af0bf3e3249e19a");
-    let known = facts.databases.iter().map(|it| (it.lineage.as_deref(), it.is_empty));
+    assert_eq!(manifest.restored_from[0].cluster, "3af0bf3e3249e19a");
+    let known = manifest.databases.iter().map(|it| (it.lineage.as_deref(), it.is_empty));
     assert_eq!(Vec::from_iter(known), [(Some("3af0bf3e3249e19a-4"), false), (None, true)]);
-    assert_eq!(serde_json::to_string(&facts)?, text);
+    assert_eq!(serde_json::to_string(&manifest)?, text);
     Ok(())
 }
 
 /// The sample has format 1. A later leader adds to it, and forgets no dropped database.
 #[test]
-fn the_stored_facts_open_and_are_inherited() -> Result<()> {
+fn the_stored_manifest_opens_and_is_inherited() -> Result<()> {
     const CLUSTER: &str = "5c0e1a7b9d3f2468";
     let name = format!("_archive/{CLUSTER}-0a1b2-facts.json");
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/facts");
     let dir = tempfile::tempdir()?;
     std::fs::create_dir(dir.path().join("_archive"))?;
     std::fs::copy(samples.join(&name), dir.path().join(&name))?;
-    let place = Place::local(dir.path());
+    let destination = Place::local(dir.path());
 
     runtime().block_on(async {
-        let stored = Facts::read_all(&place, CLUSTER).await?.remove(0);
+        let stored = Manifest::read_all(&destination, CLUSTER).await?.remove(0);
         assert_eq!(stored.name.as_deref(), Some("production"));
         assert!(stored.descends_from("0f1e2d3c4b5a6978"));
 
-        let mut facts = Facts::new(CLUSTER);
-        facts.leaders = stored.leaders;
-        facts.leaders.push(Leader { token: 7, first_index: stored.next_index, since_ms: 8000 });
-        facts.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
-        assert_eq!(facts.publish(&place).await?, []);
+        let mut manifest = Manifest::new(CLUSTER);
+        manifest.leaders = stored.leaders;
+        manifest.leaders.push(Leader { token: 7, first_index: stored.next_index, since_ms: 8000 });
+        manifest.observe([(21, "store".into()), (40, "books".into())].into(), 9000);
+        assert_eq!(manifest.publish(&destination).await?, []);
         assert!(!dir.path().join(&name).exists(), "the file of the earlier leader stays");
-        let known = Facts::read_all(&place, CLUSTER).await?.remove(0).databases;
+        let known = Manifest::read_all(&destination, CLUSTER).await?.remove(0).databases;
         assert_eq!(known[2].keep_ms, Some(86_400_000));
         assert_eq!(known[2].earlier_names, ["shop"]);
         let known: Vec<_> = known
@@ -417,8 +418,8 @@ fn the_stored_facts_open_and_are_inherited() -> Result<()> {
         assert_eq!(known, expected);
 
         std::fs::write(dir.path().join(&name), r#"{"format": 2}"#)?;
-        let survey = Survey::read(&place, None).await?;
-        assert!(survey.unread_facts[CLUSTER].to_string().contains("newer version"));
+        let survey = Survey::read(&destination, None).await?;
+        assert!(survey.unread_manifests[CLUSTER].to_string().contains("newer version"));
         Ok(())
     })
 }
@@ -432,17 +433,17 @@ fn expiry_keeps_a_backup_before_the_kept_time_and_distrusts_a_clock() -> Result<
         }
         // This machine is 1,000 years ahead, and keeps 500.
         let year = 365 * 86_400_000;
-        Directory::expire(archive.place(), 1000 * year, 500 * year).await?;
-        Directory::expire(archive.place(), 12_000, 5000).await?;
+        Directory::expire(archive.destination(), 1000 * year, 500 * year).await?;
+        Directory::expire(archive.destination(), 12_000, 5000).await?;
         assert_eq!(archive.restore(AsOf::Version(0)).await?, pages(0, 0));
-        Directory::expire(archive.place(), 1_000_000, 1000).await?;
+        Directory::expire(archive.destination(), 1_000_000, 1000).await?;
         assert!(archive.refusal(AsOf::Version(7)).await.contains("from version 8 at"));
         assert_eq!(archive.restore(AsOf::Latest).await?, pages(12, 0));
 
         let (_, writer, at) = archive.resume().await?;
         writer.append_last(&Batch::after(at), &archive.to).await?;
-        Directory::expire(archive.place(), 1_000_000, 1000).await?;
-        assert!(!archive.place().is_directory().await?, "a dropped database expires");
+        Directory::expire(archive.destination(), 1_000_000, 1000).await?;
+        assert!(!archive.destination().is_directory().await?, "a dropped database expires");
         Ok(())
     })
 }
@@ -508,10 +509,10 @@ fn the_stored_sample_opens() -> Result<()> {
     let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cluster-tests/data/history");
     let keys = Identities::parse(&std::fs::read_to_string(samples.join("sample.key"))?)?;
     runtime().block_on(async {
-        let lines = lines_of_shop(&samples).await?;
+        let timelines = timelines_of_shop(&samples).await?;
         let scratch = tempfile::tempdir()?;
-        let choice = select(&lines, &shop_at(AsOf::Latest), &keys).await?;
-        let rebuilt = rebuild(choice.line, choice.version, &keys, scratch.path()).await?;
+        let choice = select(&timelines, &shop_at(AsOf::Latest), &keys).await?;
+        let rebuilt = rebuild(choice.timeline, choice.version, &keys, scratch.path()).await?;
         assert_eq!((rebuilt.version, rebuilt.digest), (3, SAMPLE_DIGEST));
         Ok(())
     })

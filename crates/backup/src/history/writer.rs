@@ -39,7 +39,7 @@ impl Run {
     pub fn begin(listed: &Directory, link: Link, now_ms: u64, random: u64) -> Run {
         let began = now_ms.max(began_ms(listed.last_run()) + 1);
         let id = (began << RANDOM_BITS) | (random >> (64 - RANDOM_BITS));
-        Run { directory: listed.place.clone(), id, link }
+        Run { directory: listed.path.clone(), id, link }
     }
 
     /// Adds a backup of the version that was the newest at `time_ms`. Returns the file's name.

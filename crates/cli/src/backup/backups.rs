@@ -123,18 +123,18 @@ pub(crate) struct Selection {
     database: Option<String>,
     /// Directory or s3://bucket/prefix; or, except in a schedule, one file that ends in .zst, or - for a pipe
     #[arg(value_name = "DESTINATION")]
-    place: Option<String>,
+    destination: Option<String>,
 }
 
-pub(super) fn names_file(place: &str) -> bool {
-    place.strip_suffix(encryption::SUFFIX).unwrap_or(place).ends_with(".zst")
+pub(super) fn names_file(destination: &str) -> bool {
+    destination.strip_suffix(encryption::SUFFIX).unwrap_or(destination).ends_with(".zst")
 }
 
 impl Selection {
-    /// Returns the one database that is named, and the place if that is named too.
+    /// Returns the one database that is named, and the destination if that is named too.
     pub(super) fn one(&self) -> Option<(&str, Option<&str>)> {
         let name = self.database.as_deref().filter(|_| !self.all && !self.is_set())?;
-        Some((name, self.place.as_deref()))
+        Some((name, self.destination.as_deref()))
     }
 
     /// True if a set is named, which may be malformed.
@@ -142,11 +142,11 @@ impl Selection {
         !self.all && self.database.as_ref().is_some_and(|name| name.contains('*'))
     }
 
-    /// Returns the database, or `None` for all, and the place.
+    /// Returns the database, or `None` for all, and the destination.
     pub(crate) fn split(&self) -> Result<(Option<&str>, &str), CommandError> {
-        match (self.all, self.database.as_deref(), self.place.as_deref()) {
-            (true, Some(place), None) => Ok((None, place)),
-            (false, Some(database), Some(place)) => Ok((Some(database), place)),
+        match (self.all, self.database.as_deref(), self.destination.as_deref()) {
+            (true, Some(destination), None) => Ok((None, destination)),
+            (false, Some(database), Some(destination)) => Ok((Some(database), destination)),
             _ => Err(CommandError::Usage(
                 "name a database or --all, and then the directory or bucket of the backups"
                     .to_owned(),
@@ -156,7 +156,7 @@ impl Selection {
 }
 
 pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
-    let (database, place) = match &args.command {
+    let (database, destination) = match &args.command {
         None => args.which.split()?,
         Some(BackupCommand::Schedule(
             ScheduleCommand::Add { which, .. } | ScheduleCommand::Remove(which),
@@ -165,7 +165,7 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
     };
     let run = async {
         match &args.command {
-            None => make::run(args, database, place).await,
+            None => make::run(args, database, destination).await,
             Some(BackupCommand::List { archive, clusters, mode }) => {
                 list(archive, *clusters, *mode).await
             }
@@ -175,7 +175,7 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
                 keys::encrypt(&args.cluster.api(), keys, *off).await
             }
             Some(BackupCommand::Schedule(command)) => {
-                schedule(&args.cluster, command, database.unwrap_or("*"), place).await
+                schedule(&args.cluster, command, database.unwrap_or("*"), destination).await
             }
         }
     };
@@ -184,8 +184,8 @@ pub(crate) async fn run(args: &BackupArgs) -> Result<(), CommandError> {
 
 async fn verify(file: &str, identity: &IdentityArgs) -> Result<()> {
     let spool = Spool::of_input(file).await?;
-    let place = Place::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
-    let reader = BackupReader::open(&place, &identity.read()?).await?;
+    let destination = Place::parse(spool.as_ref().map_or(file, |spool| &spool.path)).await?;
+    let reader = BackupReader::open(&destination, &identity.read()?).await?;
     let header = reader.header().clone();
     say(format_args!("{file}: ok, {}", describe(&header, reader.verify().await?)));
     Ok(())

@@ -39,11 +39,11 @@ pub enum ArchiveCommand {
         quire archive on [OPTIONS] --all <DESTINATION>")]
     On {
         /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = name_or_place)]
+        #[arg(value_parser = name_or_destination)]
         database: String,
         /// Directory that all members share, or s3://bucket/prefix
         #[arg(required_unless_present = "all", conflicts_with = "all", value_name = "DESTINATION")]
-        place: Option<String>,
+        destination: Option<String>,
         /// Archive all databases, also those that are created later
         #[arg(long)]
         all: bool,
@@ -90,11 +90,11 @@ pub enum ArchiveCommand {
         quire archive verify [OPTIONS] --all [DESTINATION]")]
     Verify {
         /// Name of the database, a set, or _quire for the users and settings
-        #[arg(value_parser = name_or_place, required_unless_present = "all")]
+        #[arg(value_parser = name_or_destination, required_unless_present = "all")]
         database: Option<String>,
         /// Directory or s3://bucket/prefix; with it, no cluster is needed
         #[arg(conflicts_with = "all", value_name = "DESTINATION")]
-        place: Option<String>,
+        destination: Option<String>,
         /// Check all archives at the destination, with the users and settings
         #[arg(long)]
         all: bool,
@@ -106,8 +106,8 @@ pub enum ArchiveCommand {
     },
 }
 
-/// Checks the first word of a command, which after `--all` is a place.
-fn name_or_place(text: &str) -> Result<String> {
+/// Checks the first word of a command, which after `--all` is a destination.
+fn name_or_destination(text: &str) -> Result<String> {
     if !text.contains('/') && text != "." && DatabaseSet::parse(text)?.is_none() {
         DatabaseName::stored(text)?;
     }
@@ -120,12 +120,12 @@ fn name_or_set(text: &str) -> Result<String> {
 
 pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
     match command {
-        ArchiveCommand::On { database: first, place, except, keep, every, yes, .. } => {
-            let (which, place) = match place {
-                Some(place) => (Which::parse(first)?, place),
+        ArchiveCommand::On { database: first, destination, except, keep, every, yes, .. } => {
+            let (which, destination) = match destination {
+                Some(destination) => (Which::parse(first)?, destination),
                 None => (Which::Set(DatabaseSet::all()), first),
             };
-            let wish = switch::Wish { except, place, keep: *keep, every: *every };
+            let wish = switch::Wish { except, destination, keep: *keep, every: *every };
             switch::turn_on(api, &which, wish, *yes).await
         }
         ArchiveCommand::Off { database, .. } => {
@@ -133,27 +133,28 @@ pub(crate) async fn archive(api: &Api, command: &ArchiveCommand) -> Result<()> {
         }
         ArchiveCommand::Renew { database } => switch::renew(api, database).await,
         ArchiveCommand::Status { mode, strict } => statuses::show(api, *mode, *strict).await,
-        ArchiveCommand::Verify { database, place, all, verbose, identity } => {
+        ArchiveCommand::Verify { database, destination, all, verbose, identity } => {
             const FIRST: &str =
                 "write the name of a database first, or --all before a directory or bucket";
-            let (text, place) = match (database.as_deref(), all) {
-                (place, true) => ("*", place),
-                (text, false) => (text.unwrap_or_default(), place.as_deref()),
+            let (text, destination) = match (database.as_deref(), all) {
+                (destination, true) => ("*", destination),
+                (text, false) => (text.unwrap_or_default(), destination.as_deref()),
             };
             if let Some(set) = DatabaseSet::parse(text).context(FIRST)? {
                 let keys = identity.read()?;
-                return unless_interrupted(verify::set(api, &set, place, &keys, *verbose)).await;
+                return unless_interrupted(verify::set(api, &set, destination, &keys, *verbose))
+                    .await;
             }
             let name = DatabaseName::stored(text).context(FIRST)?;
-            unless_interrupted(verify::one(api, &name, place, &identity.read()?)).await
+            unless_interrupted(verify::one(api, &name, destination, &identity.read()?)).await
         }
     }
 }
 
 /// Returns a destination that an operator has typed, in the form in which a node stores it.
-pub(super) fn absolute(place: &str) -> String {
-    match std::path::absolute(place) {
-        Ok(path) if !place.contains("://") => path.display().to_string(),
-        _ => place.to_owned(),
+pub(super) fn absolute(destination: &str) -> String {
+    match std::path::absolute(destination) {
+        Ok(path) if !destination.contains("://") => path.display().to_string(),
+        _ => destination.to_owned(),
     }
 }

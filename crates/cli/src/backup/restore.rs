@@ -1,10 +1,11 @@
 //! `quire restore`: brings back one database, a database set or a whole cluster, from backups or
 //! archives. Each of those takes the same three steps:
 //!
-//! 1. **Survey.** `backups` or `archives` reads the place, and finds a version for each database
-//!    (`source`). `latest` chooses between them. `running` reads the cluster that gets them.
-//! 2. **Plan.** `plan` compares the two without any I/O, and finds the steps and the doubts. The
-//!    table in `doubts` says what each doubt leads to.
+//! 1. **Survey.** `backups` or `archives` reads the destination, and finds a version for each
+//!    database (`source`). `latest` chooses between them. `running` reads the cluster that gets
+//!    them.
+//! 2. **Plan.** `plan` compares the two without any I/O, and finds the steps and the diagnostics.
+//!    The table in `diagnostics` says what each diagnostic leads to.
 //! 3. **Apply.** `apply` imports the databases, and `report` says what became of them.
 //!
 //! A database must always come back as it was. So the leader refuses only pages that do not match
@@ -16,7 +17,7 @@
 mod apply;
 mod archives;
 mod backups;
-mod doubts;
+mod diagnostics;
 mod latest;
 mod plan;
 mod report;
@@ -119,13 +120,13 @@ struct Request<'a> {
     args: &'a RestoreArgs,
     extent: Extent,
     /// Only the archive of one database can be found without it.
-    place: Option<&'a str>,
+    destination: Option<&'a str>,
 }
 
 impl<'a> Request<'a> {
     fn of(args: &'a RestoreArgs) -> Result<Request<'a>, CommandError> {
         let usage = |why: &str| Err(CommandError::Usage(why.to_owned()));
-        if let Some((name, place)) = args.which.one() {
+        if let Some((name, destination)) = args.which.one() {
             if args.only_missing {
                 return usage("--only-missing needs a set, such as 't_*', or --all");
             }
@@ -136,24 +137,24 @@ impl<'a> Request<'a> {
                 args.which.split()?;
             }
             let name = DatabaseName::new(name).map_err(anyhow::Error::from)?;
-            return Ok(Request { args, extent: Extent::One(name), place });
+            return Ok(Request { args, extent: Extent::One(name), destination });
         }
 
         if !args.which.is_set() {
-            let (_, place) = args.which.split()?;
+            let (_, destination) = args.which.split()?;
             if args.repeat.erasures.is_some() {
                 return usage(
                     "a list of erasures is for one database: name it, or use `quire erasures \
                      repeat` after the restore",
                 );
             }
-            return Ok(Request { args, extent: Extent::All, place: Some(place) });
+            return Ok(Request { args, extent: Extent::All, destination: Some(destination) });
         }
 
         if args.into.is_some() || args.file.is_some() || args.repeat.erasures.is_some() {
             return usage("--into, --file and --erasures are for one database, and not for a set");
         }
-        let Ok((Some(text), place)) = args.which.split() else {
+        let Ok((Some(text), destination)) = args.which.split() else {
             return usage(
                 "a set needs the directory or bucket of its backups or its archive after it",
             );
@@ -161,7 +162,7 @@ impl<'a> Request<'a> {
         match DatabaseSet::parse(text) {
             Ok(set) => {
                 let extent = Extent::Set(set.unwrap_or_else(DatabaseSet::all));
-                Ok(Request { args, extent, place: Some(place) })
+                Ok(Request { args, extent, destination: Some(destination) })
             }
             Err(error) => usage(&error.to_string()),
         }
@@ -212,12 +213,13 @@ async fn restore(request: Request<'_>) -> Result<()> {
     let keys = args.past.identity.read()?;
     unless_interrupted(check_target(args)).await?;
 
-    let spool = match request.place.filter(|_| request.is_one() && args.past.as_of.is_none()) {
-        Some(place) => unless_interrupted(Spool::of_input(place)).await?,
+    let spool = match request.destination.filter(|_| request.is_one() && args.past.as_of.is_none())
+    {
+        Some(destination) => unless_interrupted(Spool::of_input(destination)).await?,
         None => None,
     };
-    let place = spool.as_ref().map(|spool| spool.path.as_str()).or(request.place);
-    let request = Request { args, extent: request.extent, place };
+    let destination = spool.as_ref().map(|spool| spool.path.as_str()).or(request.destination);
+    let request = Request { args, extent: request.extent, destination };
 
     let (source, running) = unless_interrupted(survey(&request, &keys)).await?;
     let plan = plan::make(&request, &source, running.as_ref());

@@ -52,7 +52,7 @@ impl Archives {
     }
 
     /// Returns the destinations of the databases that have or last had this name.
-    pub(crate) fn places_of(&self, name: &str) -> impl Iterator<Item = &str> {
+    pub(crate) fn destinations_of(&self, name: &str) -> impl Iterator<Item = &str> {
         let own = self.archives.iter().filter(|it| it.database == name);
         own.map(|it| it.destination.as_str()).collect::<BTreeSet<_>>().into_iter()
     }
@@ -107,9 +107,11 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
     Output::stdout(mode).table(&columns, &listed.archives.iter().map(row).collect::<Vec<_>>())?;
 
     for ArchiveRule { pattern, destination, every_seconds, .. } in &listed.rules {
-        let Some(place) = destination else { continue };
+        let Some(destination) = destination else { continue };
         let Ok(Some(set)) = DatabaseSet::parse(pattern) else {
-            note(format_args!("note: the next database named {pattern} is archived to {place}"));
+            note(format_args!(
+                "note: the next database named {pattern} is archived to {destination}"
+            ));
             continue;
         };
         let of = if set.is_all() { String::new() } else { format!(" of {set}") };
@@ -117,9 +119,11 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
         let except = if names.is_empty() { names } else { format!(", except {names}") };
         let every = Some(*every_seconds).filter(|seconds| *seconds > 1);
         let every = every.map(|it| format!(" every {}", show_keep(it))).unwrap_or_default();
-        note(format_args!("note: each new database{of} is archived to {place}{every}{except}"));
+        note(format_args!(
+            "note: each new database{of} is archived to {destination}{every}{except}"
+        ));
     }
-    note_own_intervals(&listed);
+    print_own_intervals(&listed);
     for (bucket, requests) in &listed.requests {
         note(format_args!("note: s3://{bucket}: {}", describe_requests(requests)));
     }
@@ -146,7 +150,7 @@ pub(crate) async fn show(api: &Api, mode: Mode, is_strict: bool) -> Result<()> {
 }
 
 /// Names the archives with another interval than their rule has, or than the default.
-fn note_own_intervals(listed: &Archives) {
+fn print_own_intervals(listed: &Archives) {
     let mut names_by_seconds: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     for status in listed.archives.iter().filter(|it| !it.is_dropped && it.database != SYSTEM) {
         let of_rule = listed.rule_for_name(&status.database).map_or(1, |it| it.every_seconds);

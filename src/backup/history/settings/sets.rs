@@ -66,7 +66,7 @@ pub(crate) async fn turn_on(
     let needed = all.iter().filter(|it| is_in(set, it) || it.is_system()).collect();
     let restart = if only_shortens { None } else { setting.prepare(member, needed).await? };
 
-    // The history of the node's own database is as long as that of any other at its place.
+    // The history of the node's own database is as long as that of any other at its destination.
     let system = member.catalog().by_name(&DatabaseName::system());
     let earlier = setting.earlier_times(member).await?;
     let is_unused = all.iter().all(|it| it.destination != setting.destination);
@@ -199,7 +199,7 @@ fn warn_of_other_destinations(
     let elsewhere = settings.archives.iter().filter(is_elsewhere);
     let names: Vec<&str> = elsewhere.map(|it| it.database.as_str()).collect();
     Some(format!(
-        "these databases keep their archives at other places: {}. To move one, turn it off, \
+        "these databases keep their archives at other destinations: {}. To move one, turn it off, \
          and repeat this command",
         some_of(&names)?
     ))
@@ -241,7 +241,7 @@ pub(crate) async fn turn_off(
     edits.extend(ended.iter().map(Edit::turn_off));
     settings.edit(edits).await?;
 
-    // The archive of the node's own database ends with the last other one at its place.
+    // The archive of the node's own database ends with the last other one at its destination.
     all.retain(|it| {
         it.is_system() && !settings.archives.iter().any(|on| on.destination == it.destination)
     });

@@ -1,4 +1,4 @@
-//! Finds the cluster that an operator means, among those that have written to one place.
+//! Finds the cluster that an operator means, among those that have written to one destination.
 //!
 //! *Invariant*: a cluster is chosen only if it rules out all others that the operator may mean.
 
@@ -9,12 +9,12 @@ use anyhow::{Result, bail, ensure};
 
 use super::as_of::AsOf;
 use super::choice::named;
-use super::lineage::{last_lines, show_cluster};
+use super::lineage::{last_timelines, show_cluster};
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
-use crate::history::facts::Facts;
-use crate::history::line::Line;
+use crate::history::manifest::Manifest;
 use crate::history::summary::show_time;
+use crate::history::timeline::Timeline;
 
 /// Names of databases that describe a cluster.
 const NAMES_MAX: usize = 5;
@@ -27,8 +27,8 @@ pub struct Scope<'a> {
     pub from_cluster: Option<&'a str>,
     /// The running cluster.
     pub own: Option<&'a str>,
-    /// Names of lines, or of a copy of the cluster.
-    pub lines: &'a [String],
+    /// Names of timelines, or of a copy of the cluster.
+    pub timelines: &'a [String],
     /// True when an archive that is known to end too early may give its last version.
     pub allows_stale: bool,
     /// True when the command may repeat a restore into the running cluster that was interrupted.
@@ -44,25 +44,27 @@ impl Survey {
     /// Also returns a cluster that has lost all files but its manifest.
     fn clusters(&self) -> BTreeSet<&str> {
         let unread = self.unread_directories.keys().filter_map(|name| name.split('-').next());
-        let has_databases = |facts: &Facts| facts.databases.iter().any(|it| it.until_ms.is_none());
-        let listed = self.facts.iter().filter(|(_, facts)| has_databases(facts));
+        let has_databases =
+            |manifest: &Manifest| manifest.databases.iter().any(|it| it.until_ms.is_none());
+        let listed = self.manifests.iter().filter(|(_, manifest)| has_databases(manifest));
         let listed = listed.map(|(cluster, _)| cluster.as_str());
-        self.lines.iter().map(Line::cluster).chain(unread).chain(listed).collect()
+        self.lines.iter().map(Timeline::cluster).chain(unread).chain(listed).collect()
     }
 
     /// Says what tells a cluster from others.
     pub fn describe_cluster(&self, cluster: &str) -> String {
-        let title = show_cluster(cluster, self.facts_of(cluster));
-        let lines = self.lines_in(cluster);
-        let Some(first_ms) = lines.iter().map(|it| it.first_ms()).min() else {
+        let title = show_cluster(cluster, self.manifest_of(cluster));
+        let timelines = self.timelines_in(cluster);
+        let Some(first_ms) = timelines.iter().map(|it| it.first_ms()).min() else {
             return format!("{title}: its files are lost");
         };
-        let end_ms = lines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
-        let bytes: u64 = lines.iter().map(|it| it.bytes()).sum();
+        let end_ms = timelines.iter().map(|it| it.end_ms()).max().unwrap_or(0);
+        let bytes: u64 = timelines.iter().map(|it| it.bytes()).sum();
 
-        let mut living = last_lines(&lines);
+        let mut living = last_timelines(&timelines);
         living.retain(|it| !it.is_dropped() && !it.database().starts_with('_'));
-        let version = |it: &&Line| format!("{} at version {}", it.database(), it.last_version());
+        let version =
+            |it: &&Timeline| format!("{} at version {}", it.database(), it.last_version());
         let mut names: Vec<String> = living.iter().take(NAMES_MAX).map(version).collect();
         if living.len() > NAMES_MAX || living.is_empty() {
             names.push(format!("{} databases in all", living.len()));
@@ -80,23 +82,23 @@ impl Survey {
     /// from `cluster`.
     fn rules_out(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
         let recovery_ms = |new: &str, old: &str| {
-            let mut ancestors = self.facts_of(new)?.recovered_from.iter();
+            let mut ancestors = self.manifest_of(new)?.recovered_from.iter();
             ancestors.find(|it| it.cluster == old).map(|it| it.until_ms)
         };
-        let others = self.lines_in(other);
+        let others = self.timelines_in(other);
 
         if let Some(until_ms) = recovery_ms(cluster, other) {
             // A database may have gone on, and been dropped, between two recoveries.
-            let is_own = |it: &&Line| {
+            let is_own = |it: &&Timeline| {
                 it.cluster() == cluster || recovery_ms(cluster, it.cluster()).is_some()
             };
-            let own: Vec<&Line> = self.lines.iter().filter(is_own).collect();
-            let is_continued = |old: &&Line| {
+            let own: Vec<&Timeline> = self.lines.iter().filter(is_own).collect();
+            let is_continued = |old: &&Timeline| {
                 old.is_dropped() || own.iter().any(|new| new.id() == old.id() && new.follows(old))
             };
             return match as_of {
                 AsOf::Time(ms) => until_ms <= ms && others.iter().all(|it| it.latest_ms() <= ms),
-                _ => last_lines(&others).iter().all(is_continued),
+                _ => last_timelines(&others).iter().all(is_continued),
             };
         }
         match (recovery_ms(other, cluster), as_of) {
@@ -108,20 +110,20 @@ impl Survey {
         }
     }
 
-    /// Returns the lines that the values of `--line` name.
-    pub(super) fn asked_lines(&self, words: &[String]) -> Result<Vec<&Line>> {
-        let everything: Vec<&Line> = self.lines.iter().collect();
+    /// Returns the timelines that the values of `--line` name.
+    pub(super) fn asked_timelines(&self, words: &[String]) -> Result<Vec<&Timeline>> {
+        let everything: Vec<&Timeline> = self.lines.iter().collect();
         let mut asked = Vec::new();
         for word in words.iter().filter(|it| cluster_of_copy(it).is_none()) {
-            let lines = named(&everything, word);
-            ensure!(!lines.is_empty(), "there is no line {word}: see `quire history`");
-            asked.extend(lines);
+            let timelines = named(&everything, word);
+            ensure!(!timelines.is_empty(), "there is no timeline {word}: see `quire history`");
+            asked.extend(timelines);
         }
         Ok(asked)
     }
 
-    pub(super) fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Line]) -> Result<String> {
-        let of_copy = scope.lines.iter().find_map(|word| cluster_of_copy(word));
+    pub(super) fn cluster_for(&self, scope: &Scope<'_>, asked: &[&Timeline]) -> Result<String> {
+        let of_copy = scope.timelines.iter().find_map(|word| cluster_of_copy(word));
         let cluster = self.choose_cluster(scope, scope.from_cluster.or(of_copy), asked)?;
         ensure!(of_copy.is_none_or(|it| it == cluster), "that copy is of another cluster");
         Ok(cluster)
@@ -129,10 +131,10 @@ impl Survey {
 
     /// If the wanted cluster has a fork, returns the copy that is meant. A plan then needs the
     /// survey of [`Survey::read_copy`].
-    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Facts>>> {
-        let cluster = self.cluster_for(scope, &self.asked_lines(scope.lines)?)?;
-        let copy = self.choose_copy(&cluster, scope.lines)?;
-        let names_copy = scope.lines.iter().any(|word| cluster_of_copy(word).is_some());
+    pub fn copy_for(&self, scope: &Scope<'_>) -> Result<Option<Arc<Manifest>>> {
+        let cluster = self.cluster_for(scope, &self.asked_timelines(scope.timelines)?)?;
+        let copy = self.choose_copy(&cluster, scope.timelines)?;
+        let names_copy = scope.timelines.iter().any(|word| cluster_of_copy(word).is_some());
         ensure!(copy.is_some() || !names_copy, "the cluster has no fork here: leave out --line");
         Ok(copy)
     }
@@ -141,21 +143,21 @@ impl Survey {
     /// have replaced. If `prod` was lost, and then its unnamed successor too, the name alone would
     /// miss all that the successor wrote.
     fn may_mean(&self, word: &str, cluster: &str, scope: &Scope<'_>) -> bool {
-        let Some(facts) = self.facts_of(cluster) else { return word == cluster };
+        let Some(manifest) = self.manifest_of(cluster) else { return word == cluster };
         let has_begun = match scope.as_of {
-            AsOf::Time(ms) => facts.leaders.first().is_some_and(|it| it.since_ms <= ms),
+            AsOf::Time(ms) => manifest.leaders.first().is_some_and(|it| it.since_ms <= ms),
             AsOf::Latest | AsOf::Version(_) => true,
         };
         let is_successor = has_begun
             && !self.awaits_data(cluster, scope)
-            && self.facts.values().any(|named| facts.may_stand_for(word, named));
+            && self.manifests.values().any(|named| manifest.may_stand_for(word, named));
 
-        word == cluster || facts.name.as_deref() == Some(word) || is_successor
+        word == cluster || manifest.name.as_deref() == Some(word) || is_successor
     }
 
     /// True for the running cluster, while no client has written to it.
     fn awaits_data(&self, cluster: &str, scope: &Scope<'_>) -> bool {
-        scope.own == Some(cluster) && !self.lines_in(cluster).iter().any(|it| it.was_written())
+        scope.own == Some(cluster) && !self.timelines_in(cluster).iter().any(|it| it.was_written())
     }
 
     /// Of a cluster and its successor, leaves the one that is meant.
@@ -176,14 +178,15 @@ impl Survey {
         &self,
         scope: &Scope<'_>,
         asked: Option<&str>,
-        lines: &[&Line],
+        timelines: &[&Timeline],
     ) -> Result<String> {
         let as_of = scope.as_of;
         let all = self.clusters();
         ensure!(!all.is_empty(), "there is no archive");
         let is_asked = |cluster: &&str| {
             asked.is_none_or(|asked| self.may_mean(asked, cluster, scope))
-                && (lines.is_empty() || lines.iter().any(|line| line.cluster() == *cluster))
+                && (timelines.is_empty()
+                    || timelines.iter().any(|timeline| timeline.cluster() == *cluster))
         };
         let mut possible: Vec<&str> = all.iter().copied().filter(is_asked).collect();
         self.follow_successions(&mut possible, scope);

@@ -1,5 +1,5 @@
-//! Tells apart the copies of one cluster that have written to a place. Such copies were started
-//! from copies of the data directories. They have the same id, but each has its own list of
+//! Tells apart the copies of one cluster that have written to a destination. Such copies were
+//! started from copies of the data directories. They have the same id, but each has its own list of
 //! leaders, and the id of a run ends with the token of its leader.
 //!
 //! *Invariant*: a fork concerns the whole cluster. A restore of all databases takes the files of
@@ -14,59 +14,59 @@ use super::choice::named;
 use super::lineage::show_cluster;
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
-use crate::history::facts::{Facts, Leader};
-use crate::history::line::{Line, Piece};
+use crate::history::manifest::{Leader, Manifest};
 use crate::history::name::{began_ms, token_of};
 use crate::history::summary::show_time;
+use crate::history::timeline::{Piece, Timeline};
 
 /// Databases that describe a copy.
 const NAMES_MAX: usize = 8;
 
-impl Line {
-    /// True when the leader with this token has written a file of the line.
+impl Timeline {
+    /// True when the leader with this token has written a file of the timeline.
     pub fn has_file_of(&self, token: u64) -> bool {
         self.pieces.iter().any(|it| token_of(it.file.name.run) == token)
     }
 }
 
-/// Returns the leader that wrote the end of `line`, and an index below which it had all entries.
-fn last_writer(line: &Line) -> Option<(u64, u64)> {
-    let (tip, end) = line.tip.as_ref().zip(line.end)?;
+/// Returns the last leader that wrote `timeline`, and an index below which it had all entries.
+fn last_writer(timeline: &Timeline) -> Option<(u64, u64)> {
+    let (tip, end) = timeline.tip.as_ref().zip(timeline.end)?;
     // A segment's index can be that of its last commit's stamp, and so one too low. Only a fork of
     // the database itself proves that the leader has gone on there.
-    let has_gone_on = line.is_fork() && tip.name.from < tip.name.to;
+    let has_gone_on = timeline.is_fork() && tip.name.from < tip.name.to;
     Some((token_of(tip.name.run), end.index + u64::from(has_gone_on)))
 }
 
-impl Facts {
+impl Manifest {
     /// Returns the value of `--line` that chooses this copy.
     pub fn copy_name(&self) -> String {
         format!("{}-copy-{:05x}", self.cluster, self.token())
     }
 
-    /// True when a leader wrote the end of `line` from log entries that this copy lacks, because it
-    /// had gone on under its next leader before them.
-    fn has_left(&self, line: &Line) -> bool {
-        let Some((token, next_index)) = last_writer(line) else { return false };
+    /// True when a leader wrote the end of `timeline` from log entries that this copy lacks,
+    /// because it had gone on under its next leader before them.
+    fn has_left(&self, timeline: &Timeline) -> bool {
+        let Some((token, next_index)) = last_writer(timeline) else { return false };
         self.leader_after(token).is_some_and(|next| next_index > next.first_index)
     }
 
-    /// Returns the facts that the leader before `next` had, as far as this one tells.
-    fn before(&self, next: &Leader) -> Facts {
-        let mut facts = self.clone();
-        facts.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
-        facts.forget_from(next);
-        let living = facts.databases.iter().filter(|it| it.until_ms.is_none());
-        facts.archived = living.map(|it| (it.id, 0)).collect();
-        facts
+    /// Returns the manifest that the leader before `next` had, as far as this one tells.
+    fn before(&self, next: &Leader) -> Manifest {
+        let mut manifest = self.clone();
+        manifest.leaders = self.leaders.iter().copied().take_while(|it| it != next).collect();
+        manifest.forget_from(next);
+        let living = manifest.databases.iter().filter(|it| it.until_ms.is_none());
+        manifest.archived = living.map(|it| (it.id, 0)).collect();
+        manifest
     }
 }
 
-/// Returns the last facts of each copy. `stored` and `lines` are those of one cluster.
-pub(crate) fn find(mut stored: Vec<Facts>, lines: &[&Line]) -> Vec<Arc<Facts>> {
+/// Returns the last manifest of each copy. `stored` and `timelines` are those of one cluster.
+pub(crate) fn find(mut stored: Vec<Manifest>, timelines: &[&Timeline]) -> Vec<Arc<Manifest>> {
     // A leader may have gone on after its last manifest, and a copy may have removed that.
     let mut reached: BTreeMap<u64, u64> = BTreeMap::new();
-    for (token, next_index) in lines.iter().filter_map(|line| last_writer(line)) {
+    for (token, next_index) in timelines.iter().filter_map(|timeline| last_writer(timeline)) {
         let index = reached.entry(token).or_default();
         *index = next_index.max(*index);
     }
@@ -79,66 +79,73 @@ pub(crate) fn find(mut stored: Vec<Facts>, lines: &[&Line]) -> Vec<Arc<Facts>> {
             let next = later.leader_after(token).filter(|next| index > next.first_index)?;
             Some(later.before(next))
         });
-        if let Some(mut facts) = outlived {
-            facts.next_index = index;
-            stored.push(facts);
+        if let Some(mut manifest) = outlived {
+            manifest.next_index = index;
+            stored.push(manifest);
         }
     }
 
-    let is_last = |facts: &&Facts| stored.iter().all(|other| !other.succeeds(facts));
-    let mut last: Vec<Arc<Facts>> = stored.iter().filter(is_last).cloned().map(Arc::new).collect();
+    let is_last = |manifest: &&Manifest| stored.iter().all(|other| !other.succeeds(manifest));
+    let mut last: Vec<Arc<Manifest>> =
+        stored.iter().filter(is_last).cloned().map(Arc::new).collect();
     last.sort_by_key(|it| it.written_ms);
     last
 }
 
 /// True when a copy other than `own` has written `run`.
-pub(super) fn is_foreign(run: u64, own: &Facts, copies: &[Arc<Facts>]) -> bool {
+pub(super) fn is_foreign(run: u64, own: &Manifest, copies: &[Arc<Manifest>]) -> bool {
     let token = token_of(run);
     !own.has_leader(token) && copies.iter().any(|it| it.has_leader(token))
 }
 
-/// Returns the copies that have the end of `line` in their history.
-pub(crate) fn owners<'a>(line: &Line, copies: &'a [Arc<Facts>]) -> Vec<&'a Arc<Facts>> {
-    let owns = |copy: &&Arc<Facts>| !is_foreign(line.run(), copy, copies) && !copy.has_left(line);
+/// Returns the copies that have the end of `timeline` in their history.
+pub(crate) fn owners<'a>(
+    timeline: &Timeline,
+    copies: &'a [Arc<Manifest>],
+) -> Vec<&'a Arc<Manifest>> {
+    let owns = |copy: &&Arc<Manifest>| {
+        !is_foreign(timeline.run(), copy, copies) && !copy.has_left(timeline)
+    };
     copies.iter().filter(owns).collect()
 }
 
-/// Orders the lines of one copy, after those of the others were removed. A leader that found
-/// another copy's files has begun a new line, which then replaces its own earlier one.
-pub(super) fn order_lines(all: &mut [Line], copy: &Facts) {
-    // The lines of a database stand together, the newest last.
-    let is_same = |a: &Line, b: &Line| (a.cluster(), a.id()) == (b.cluster(), b.id());
-    for lines in all.chunk_by_mut(is_same) {
-        let Some((newest, earlier)) = lines.split_last_mut() else { continue };
+/// Orders the timelines of one copy, after those of the others were removed. A leader that found
+/// another copy's files has begun a new timeline, which then replaces its own earlier one.
+pub(super) fn order_timelines(all: &mut [Timeline], copy: &Manifest) {
+    // The timelines of a database stand together, the newest last.
+    let is_same = |a: &Timeline, b: &Timeline| (a.cluster(), a.id()) == (b.cluster(), b.id());
+    for timelines in all.chunk_by_mut(is_same) {
+        let Some((newest, earlier)) = timelines.split_last_mut() else { continue };
         if newest.cluster() != copy.cluster {
             continue;
         }
 
         let is_known = copy.has_leader(token_of(newest.run()));
-        for line in earlier.iter_mut().filter(|it| is_known && it.replaced_by.is_none()) {
-            if line.last_version() <= newest.first_version() {
-                line.replaced_by = Some(newest.link);
+        for timeline in earlier.iter_mut().filter(|it| is_known && it.replaced_by.is_none()) {
+            if timeline.last_version() <= newest.first_version() {
+                timeline.replaced_by = Some(newest.link);
             }
         }
-        let is_forked = lines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
-        for line in lines {
-            line.is_forked = is_forked;
+        let is_forked = timelines.iter().filter(|it| it.replaced_by.is_none()).count() > 1;
+        for timeline in timelines {
+            timeline.is_forked = is_forked;
         }
     }
 }
 
-/// Returns the first version of `line` that not all copies have, if there is one.
-pub(super) fn first_disputed(line: &Line, copies: &[Arc<Facts>]) -> Option<u64> {
+/// Returns the first version of `timeline` that not all copies have, if there is one.
+pub(super) fn first_disputed(timeline: &Timeline, copies: &[Arc<Manifest>]) -> Option<u64> {
     let is_disputed = |piece: &&Piece| {
         let name = &piece.file.name;
-        let is_tip = line.tip.as_ref().is_some_and(|tip| Arc::ptr_eq(tip, &piece.file));
+        let is_tip = timeline.tip.as_ref().is_some_and(|tip| Arc::ptr_eq(tip, &piece.file));
         copies.iter().any(|copy| {
-            let next = copy.leader_after(token_of(name.run)).filter(|_| copy.has_left(line));
+            let next = copy.leader_after(token_of(name.run)).filter(|_| copy.has_left(timeline));
             let is_late = next.is_some_and(|next| is_tip || name.latest_ms > next.since_ms);
             is_late || is_foreign(name.run, copy, copies)
         })
     };
-    let (disputed, shared): (Vec<&Piece>, Vec<&Piece>) = line.pieces.iter().partition(is_disputed);
+    let (disputed, shared): (Vec<&Piece>, Vec<&Piece>) =
+        timeline.pieces.iter().partition(is_disputed);
     let first = shared.iter().map(|it| it.to + 1).max().unwrap_or(0);
     disputed.iter().any(|it| it.to >= first).then_some(first)
 }
@@ -146,28 +153,31 @@ pub(super) fn first_disputed(line: &Line, copies: &[Arc<Facts>]) -> Option<u64> 
 impl Survey {
     /// False if the cluster has no manifest here, or if a later leader has written files but none,
     /// as one of 0.15 does.
-    pub fn has_current_facts(&self, cluster: &str) -> bool {
-        let Some(facts) = self.facts.get(cluster) else { return false };
-        let since_ms = facts.leaders.last().map_or(0, |it| it.since_ms);
-        let is_later = |run: u64| !facts.has_leader(token_of(run)) && began_ms(run) > since_ms;
-        !self.lines_in(cluster).iter().any(|line| is_later(line.run()))
+    pub fn has_current_manifest(&self, cluster: &str) -> bool {
+        let Some(manifest) = self.manifests.get(cluster) else { return false };
+        let since_ms = manifest.leaders.last().map_or(0, |it| it.since_ms);
+        let is_later = |run: u64| !manifest.has_leader(token_of(run)) && began_ms(run) > since_ms;
+        !self.timelines_in(cluster).iter().any(|timeline| is_later(timeline.run()))
     }
 
     /// Says what tells `copy` from the others.
-    pub fn describe_copy(&self, copy: &Facts) -> String {
+    pub fn describe_copy(&self, copy: &Manifest) -> String {
         let copies = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
-        let is_own = |line: &&Line| matches!(owners(line, copies)[..], [only] if only.token() == copy.token());
-        let mut own = self.lines_in(&copy.cluster);
-        own.retain(|line| is_own(line) && line.replaced_by.is_none());
+        let is_own = |timeline: &&Timeline| match owners(timeline, copies)[..] {
+            [only] => only.token() == copy.token(),
+            _ => false,
+        };
+        let mut own = self.timelines_in(&copy.cluster);
+        own.retain(|timeline| is_own(timeline) && timeline.replaced_by.is_none());
         let last_ms = own.iter().map(|it| it.end_ms()).fold(copy.written_ms, u64::max);
 
         let mut changes: Vec<String> = Vec::new();
-        for line in own.iter().filter(|it| it.is_dropped() || it.disputed_from.is_some()) {
-            let name = line.database();
-            changes.push(if line.is_dropped() {
+        for timeline in own.iter().filter(|it| it.is_dropped() || it.disputed_from.is_some()) {
+            let name = timeline.database();
+            changes.push(if timeline.is_dropped() {
                 format!("{name} dropped")
             } else {
-                format!("{name} at version {}", line.last_version())
+                format!("{name} at version {}", timeline.last_version())
             });
         }
         changes.sort_by_key(|it| it.starts_with('_'));
@@ -187,19 +197,20 @@ impl Survey {
     }
 
     /// Returns the copies that a value of `--line` allows, or `None` if it is of another cluster.
-    pub(super) fn copies_named(&self, cluster: &str, word: &str) -> Option<Vec<&Arc<Facts>>> {
+    pub(super) fn copies_named(&self, cluster: &str, word: &str) -> Option<Vec<&Arc<Manifest>>> {
         let copies = self.copies.get(cluster)?;
         // Each new leader changes the name of its copy, so earlier names count too.
         if let Some(token) = word.strip_prefix(&format!("{cluster}-copy-")) {
             let token = u64::from_str_radix(token, 16).ok()?;
             let is_exact = copies.iter().any(|it| it.token() == token);
-            let is_meant = |it: &&Arc<Facts>| {
+            let is_meant = |it: &&Arc<Manifest>| {
                 if is_exact { it.token() == token } else { it.has_leader(token) }
             };
             return Some(copies.iter().filter(is_meant).collect());
         }
-        let lines = named(&self.lines_in(cluster), word);
-        (!lines.is_empty()).then(|| lines.iter().flat_map(|line| owners(line, copies)).collect())
+        let timelines = named(&self.timelines_in(cluster), word);
+        (!timelines.is_empty())
+            .then(|| timelines.iter().flat_map(|timeline| owners(timeline, copies)).collect())
     }
 
     /// Returns the copy of `cluster` that the values of `--line` name, or `None` if the cluster has
@@ -208,9 +219,9 @@ impl Survey {
         &self,
         cluster: &str,
         words: &[String],
-    ) -> Result<Option<Arc<Facts>>> {
+    ) -> Result<Option<Arc<Manifest>>> {
         let Some(copies) = self.copies.get(cluster) else { return Ok(None) };
-        let mut possible: Vec<&Arc<Facts>> = copies.iter().collect();
+        let mut possible: Vec<&Arc<Manifest>> = copies.iter().collect();
         for allowed in words.iter().filter_map(|word| self.copies_named(cluster, word)) {
             possible.retain(|copy| allowed.iter().any(|it| Arc::ptr_eq(it, copy)));
         }
@@ -220,7 +231,7 @@ impl Survey {
 
         let why = "the command fits several histories, because two copies of the cluster wrote \
                    here, and all databases must come from one";
-        let option = |it: &Arc<Facts>| Alternative {
+        let option = |it: &Arc<Manifest>| Alternative {
             flags: format!("--line {}", it.copy_name()),
             description: self.describe_copy(it),
         };

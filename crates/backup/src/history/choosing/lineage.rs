@@ -1,37 +1,38 @@
-//! Which line followed which, and what tells lines apart.
+//! Which timeline followed which, and what tells timelines apart.
 //!
-//! *Invariant*: no clock orders two lines. The order comes from the links between runs, from
+//! *Invariant*: no clock orders two timelines. The order comes from the links between runs, from
 //! positions in the log, and from the recoveries that a cluster has recorded.
 
 use quire_base::DatabaseId;
 
 use super::as_of::AsOf;
 use crate::format::Header;
-use crate::history::facts::{Facts, Origin};
-use crate::history::line::Line;
+use crate::history::manifest::{Manifest, Origin};
 use crate::history::name::Link;
 use crate::history::summary::show_time;
+use crate::history::timeline::Timeline;
 
 /// Returns a cluster as lists show it: with its name, if it has one.
-pub(super) fn show_cluster(cluster: &str, facts: Option<&Facts>) -> String {
-    let mut shown = match facts.and_then(|it| it.name.as_ref()) {
+pub(super) fn show_cluster(cluster: &str, manifest: Option<&Manifest>) -> String {
+    let mut shown = match manifest.and_then(|it| it.name.as_ref()) {
         Some(name) => format!("the cluster {name} ({cluster})"),
         None => format!("the cluster {cluster}"),
     };
-    if let Some(ancestor) = facts.and_then(|it| it.recovered_from.last()) {
+    if let Some(ancestor) = manifest.and_then(|it| it.recovered_from.last()) {
         shown += &format!(", recovered from {}", ancestor.cluster);
     }
     shown
 }
 
-/// Returns the lines that end a history: no other one of `lines` continues their database.
-pub(super) fn last_lines<'a>(lines: &[&'a Line]) -> Vec<&'a Line> {
-    let is_continued =
-        |line: &Line| lines.iter().any(|it| it.id() == line.id() && it.follows(line));
-    lines.iter().copied().filter(|line| !is_continued(line)).collect()
+/// Returns the timelines that end a history: no other one of `timelines` continues their database.
+pub(super) fn last_timelines<'a>(timelines: &[&'a Timeline]) -> Vec<&'a Timeline> {
+    let is_continued = |timeline: &Timeline| {
+        timelines.iter().any(|it| it.id() == timeline.id() && it.follows(timeline))
+    };
+    timelines.iter().copied().filter(|timeline| !is_continued(timeline)).collect()
 }
 
-impl Line {
+impl Timeline {
     /// Returns the time of its first version that can be restored.
     pub(crate) fn first_ms(&self) -> u64 {
         match self.backups().next() {
@@ -67,7 +68,7 @@ impl Line {
 
     /// True when its cluster was recovered or restored from `cluster`.
     pub fn is_heir_of(&self, cluster: &str) -> bool {
-        let mut predecessors = self.facts.iter().flat_map(|it| &it.restored_from);
+        let mut predecessors = self.manifest.iter().flat_map(|it| &it.restored_from);
         self.descends_from(cluster) || predecessors.any(|it| it.cluster == cluster)
     }
 
@@ -103,9 +104,9 @@ impl Line {
         self.end.filter(|end| end.version == version).map(|end| end.digest)
     }
 
-    /// True when the place has the facts of its cluster.
-    pub fn has_facts(&self) -> bool {
-        self.facts.is_some()
+    /// True when the destination has the manifest of its cluster.
+    pub fn has_manifest(&self) -> bool {
+        self.manifest.is_some()
     }
 
     /// Returns each name that the database has in a file, or in its cluster's list. Some repeat.
@@ -118,14 +119,14 @@ impl Line {
 
     /// Returns the id of the database that has `name`, by the last list of its cluster.
     pub fn holder_of(&self, name: &str) -> Option<DatabaseId> {
-        let mut all = self.facts.as_ref()?.databases.iter();
+        let mut all = self.manifest.as_ref()?.databases.iter();
         all.find(|it| it.name == name && it.until_ms.is_none()).map(|it| it.id)
     }
 
     /// If this database began empty after another of its name was dropped, returns the drop's time.
     pub fn earlier_drop_ms(&self) -> Option<u64> {
         let own = self.known().filter(|it| it.origin == Some(Origin::Created))?;
-        let mut all = self.facts.as_ref()?.databases.iter();
+        let mut all = self.manifest.as_ref()?.databases.iter();
         all.rfind(|it| it.name == own.name && it.id < own.id)?.until_ms
     }
 
@@ -142,22 +143,22 @@ impl Line {
         self.is_dropped() && self.end_ms() <= ms
     }
 
-    /// Returns the name that its cluster has recorded after the end of this line, if that is a new
+    /// Returns the name that the manifest lists after the end of this timeline, if that is a new
     /// one.
     fn later_name(&self) -> Option<&str> {
         let known = self.known().filter(|it| it.until_ms.is_none())?;
-        // The facts may also be older than the line.
-        let is_later = self.facts.as_ref()?.next_index > self.end?.index;
+        // The manifest may also be older than the timeline.
+        let is_later = self.manifest.as_ref()?.next_index > self.end?.index;
         (is_later && known.name != self.database()).then_some(&known.name)
     }
 
     /// Returns a time by which its cluster had recorded a later version than `version`.
     pub(super) fn passed_by_ms(&self, version: u64) -> Option<u64> {
-        let has_passed = self.noted_version()?.min(self.last_version()) > version;
-        has_passed.then_some(self.facts.as_ref()?.written_ms)
+        let has_passed = self.manifest_version()?.min(self.last_version()) > version;
+        has_passed.then_some(self.manifest.as_ref()?.written_ms)
     }
 
-    /// Returns why the end of this line is known not to be the last state of its database.
+    /// Returns why the end of this timeline is known not to be the last state of its database.
     pub fn why_stale(&self) -> Option<String> {
         let end = format!("version {} at {}", self.last_version(), show_time(self.end_ms()));
         if self.has_gap_before_drop() {
@@ -174,8 +175,8 @@ impl Line {
             return None;
         }
 
-        let lacking = match self.noted_version().filter(|it| *it > self.last_version()) {
-            Some(noted) => format!("had version {noted}"),
+        let lacking = match self.manifest_version().filter(|it| *it > self.last_version()) {
+            Some(recorded) => format!("had version {recorded}"),
             None => format!("was renamed from {} to {}", self.database(), self.later_name()?),
         };
         Some(format!(
@@ -186,25 +187,25 @@ impl Line {
 
     /// True when its cluster was recovered from `cluster`.
     pub fn descends_from(&self, cluster: &str) -> bool {
-        self.facts.as_ref().is_some_and(|facts| facts.descends_from(cluster))
+        self.manifest.as_ref().is_some_and(|manifest| manifest.descends_from(cluster))
     }
 
-    /// True for lines of one cluster, or of a cluster and one that was recovered from it.
-    pub(crate) fn is_related(&self, other: &Line) -> bool {
+    /// True for timelines of one cluster, or of a cluster and one that was recovered from it.
+    pub(crate) fn is_related(&self, other: &Timeline) -> bool {
         self.cluster() == other.cluster()
             || self.descends_from(other.cluster())
             || other.descends_from(self.cluster())
     }
 
-    /// True when `earlier` was over before this line ended, in the same history.
-    pub(crate) fn follows(&self, earlier: &Line) -> bool {
-        // The copy of the cluster that wrote this fork may know nothing of any other line.
+    /// True when `earlier` was over before this timeline ended, in the same history.
+    pub(crate) fn follows(&self, earlier: &Timeline) -> bool {
+        // The copy of the cluster that wrote this fork may know nothing of any other timeline.
         if earlier.is_fork() && !earlier.is_dropped() {
             return false;
         }
 
         if self.cluster() != earlier.cluster() {
-            // A line with writes that the recovery has lost is a history of its own.
+            // A timeline with writes that the recovery has lost is a history of its own.
             let has_all_writes = if self.id() == earlier.id() {
                 self.first_version() >= earlier.last_version()
                     && !earlier.outlasts_recovery()
@@ -219,37 +220,36 @@ impl Line {
         }
 
         // An id is the position at which a database was made. A rename can give an older database
-        // the name of a newer one, so the positions at which the lines end come first.
+        // the name of a newer one, so the positions at which the timelines end come first.
         match self.end.zip(earlier.end) {
             Some((own, other)) => (own.index, self.id()) > (other.index, earlier.id()),
             None => self.id() > earlier.id(),
         }
     }
 
-    /// True when `next` begins with a backup of the same database at this line's last version.
-    pub(super) fn meets(&self, next: &Line) -> bool {
+    /// True when `next` begins with a backup of the same database at this timeline's last version.
+    pub(super) fn meets(&self, next: &Timeline) -> bool {
         let is_same_version =
             next.backups().next().is_some_and(|first| first.to == self.last_version());
         is_same_version && next.id() == self.id() && next.follows(self)
     }
 
-    /// True when its cluster was recovered from a log that ends before this line does. The versions
-    /// may not show that, because new writes take the numbers of the lost ones.
+    /// True when its cluster was recovered from a log that ends before this timeline does. The
+    /// versions may not show that, because new writes take the numbers of the lost ones.
     fn outlasts_recovery(&self) -> bool {
         let Some((first_lost, end)) = self.recovered_until.zip(self.end) else { return false };
         // An equal index is the end of the old log, or else the stamp of a commit that was lost.
-        let is_log_longer = self.facts.as_ref().is_some_and(|it| it.next_index > first_lost);
+        let is_log_longer = self.manifest.as_ref().is_some_and(|it| it.next_index > first_lost);
         end.index > first_lost || (end.index == first_lost && is_log_longer)
     }
 
-    /// True when this line begins with the last version of `earlier`, but with other content.
-    fn contradicts_end_of(&self, earlier: &Line) -> bool {
+    /// True when this timeline begins with the last version of `earlier`, but with other content.
+    fn contradicts_end_of(&self, earlier: &Timeline) -> bool {
         let joint = self.begin.zip(earlier.end);
         joint.is_some_and(|(begin, end)| begin.version == end.version && begin.digest != end.digest)
     }
 
-    /// Returns the time from which `cluster` has been the successor of this line's cluster, if it
-    /// is.
+    /// Returns the time from which `cluster` has succeeded this timeline's cluster, if it has.
     pub fn succeeded_ms(&self, cluster: &str) -> Option<u64> {
         let succession = self.succession.as_ref()?;
         succession.clusters.contains(cluster).then_some(succession.since_ms)
@@ -259,8 +259,8 @@ impl Line {
         self.succession.as_ref().map_or(0, |it| it.clusters.len())
     }
 
-    /// Like `Survey::yields_to`, for two lines with one name. A version may be of either.
-    pub(super) fn yields_to(&self, other: &Line, as_of: AsOf) -> bool {
+    /// Like `Survey::yields_to`, for two timelines with one name. A version may be of either.
+    pub(super) fn yields_to(&self, other: &Timeline, as_of: AsOf) -> bool {
         match (as_of, self.succeeded_ms(other.cluster()), other.succeeded_ms(self.cluster())) {
             // If the restore has failed for this database, a client may have created it empty.
             (AsOf::Latest, Some(_), _) => other.origin().is_some_and(Origin::is_deliberate),
@@ -271,7 +271,7 @@ impl Line {
     }
 
     pub fn cluster_name(&self) -> Option<&str> {
-        self.facts.as_ref()?.name.as_deref()
+        self.manifest.as_ref()?.name.as_deref()
     }
 
     /// True when `word` is the id or the name of its cluster.
@@ -279,14 +279,14 @@ impl Line {
         self.cluster() == word || self.cluster_name() == Some(word)
     }
 
-    /// True when `word` is a name that this line has or had. Each new leader changes its last part.
+    /// True when this timeline has or had the name `word`. Each new leader changes its last part.
     pub(super) fn is_named(&self, word: &str) -> bool {
         let directory = format!("{}-{}", self.cluster(), self.id());
         let Some(rest) = word.strip_prefix(&directory) else { return false };
         rest.is_empty() || self.runs.iter().any(|run| rest == format!("-{run:x}"))
     }
 
-    /// Says what tells this line from others.
+    /// Says what tells this timeline from others.
     pub fn describe(&self) -> String {
         let began = match (self.link, self.origin()) {
             (Link::Gap(0), _) => "began after lost files or an outage, or on a copy of the cluster",
@@ -313,7 +313,7 @@ impl Line {
             "{} of {}{fork}: version {} at {} to version {} at {}, {} KiB of files; {began}, and \
              {ended}",
             self.database(),
-            show_cluster(self.cluster(), self.facts.as_deref()),
+            show_cluster(self.cluster(), self.manifest.as_deref()),
             self.first_version(),
             show_time(self.first_ms()),
             self.last_version(),

@@ -1,15 +1,15 @@
-//! Finds the versions that an operator means, among all that a place has.
+//! Finds the versions that an operator means, among all that a destination has.
 //!
 //! Each file uses only those above it.
 //!
 //! | file | content |
 //! |---|---|
 //! | `as_of` | a version, a time or `latest` |
-//! | `lineage` | which line followed which, and what tells lines apart |
+//! | `lineage` | which timeline followed which, and what tells timelines apart |
 //! | `unclear` | the error if the operator must choose |
 //! | `readings` | finds all versions that a time may mean |
 //! | `choice` | picks the one that an operator means |
-//! | `survey` | the lines and the manifests of a whole place |
+//! | `survey` | the timelines and the manifests of a whole destination |
 //! | `copies` | tells apart the copies of a cluster, after a fork |
 //! | `succession` | tells a restored cluster that has replaced a lost one from a second cluster |
 //! | `scan` | reads a survey |

@@ -1,8 +1,8 @@
 //! Finds the version of each database that a cluster had at one time. [`plan`] takes these steps:
 //!
-//! 1. It finds out what the lines of each database say about that time.
+//! 1. It finds out what the timelines of each database say about that time.
 //! 2. It gives each name to one of the databases that claim it.
-//! 3. It adds the databases that have no line, from the cluster's list.
+//! 3. It adds the databases that have no timeline, from the cluster's list.
 //!
 //! *Invariant*: each database that existed then is a target, or is missing with its reason. There
 //! is no plan while it is unclear which cluster or fork is meant. An ambiguity in one database
@@ -18,15 +18,15 @@ use quire_base::{DatabaseId, DatabaseName};
 use super::as_of::AsOf;
 use super::choice::{explain, list_spans};
 use super::clusters::Scope;
-use super::lineage::{last_lines, show_cluster};
-use super::readings::{Choice, STEP_MIN_MS, readings, rival_by_clock};
+use super::lineage::{last_timelines, show_cluster};
+use super::readings::{Choice, STEP_MIN_MS, other_reading_by_clock, readings};
 use super::survey::Survey;
 use super::unclear::{Alternative, Unclear};
 use crate::encryption::Identities;
-use crate::history::facts::{Facts, Origin};
-use crate::history::line::Line;
+use crate::history::manifest::{Manifest, Origin};
 use crate::history::root::REQUESTS_MAX;
 use crate::history::summary::show_time;
+use crate::history::timeline::Timeline;
 
 const DROPPED: &str = "was dropped or replaced";
 
@@ -37,8 +37,8 @@ pub struct Plan<'a> {
     /// By the name that each database had then.
     pub targets: BTreeMap<&'a str, Choice<'a>>,
     pub missing: Vec<Missing>,
-    /// Lines of databases that did not exist then, with the reason.
-    pub absent: Vec<(&'a Line, &'static str)>,
+    /// Timelines of databases that did not exist then, with the reason.
+    pub absent: Vec<(&'a Timeline, &'static str)>,
 }
 
 /// A database that existed, or may have, and has no version to restore.
@@ -50,9 +50,9 @@ pub struct Missing {
 }
 
 pub enum Lack {
-    /// The place has no file of it.
+    /// The destination has no file of it.
     Files,
-    /// Its archive at this place was turned off. It may have gone on at another one.
+    /// Its archive at this destination was turned off. It may have gone on at another one.
     Off,
     /// Its archive lacks the wanted time, or cannot be read.
     Version,
@@ -60,13 +60,13 @@ pub enum Lack {
     Choice(Vec<Alternative>),
 }
 
-/// The lines that the wanted time may mean for one name.
+/// The timelines that the wanted time may mean for one name.
 struct Rivals<'a> {
     name: &'a str,
-    lines: Vec<&'a Line>,
+    timelines: Vec<&'a Timeline>,
 }
 
-/// What the lines of one database say about the wanted time.
+/// What the timelines of one database say about the wanted time.
 enum Finding<'a> {
     Target(Choice<'a>),
     Absent(&'static str),
@@ -75,28 +75,28 @@ enum Finding<'a> {
     Missing(String),
     /// The readings of a time, after a clock was set back.
     Unsure(Vec<Choice<'a>>),
-    /// The last line of each side.
-    Fork(Vec<&'a Line>),
+    /// The last timeline of each side.
+    Fork(Vec<&'a Timeline>),
 }
 
-/// `lines` are those of one database, and `all` those of its cluster.
+/// `timelines` are those of one database, and `all` those of its cluster.
 async fn find<'a>(
-    lines: &[&'a Line],
-    all: &[&'a Line],
+    timelines: &[&'a Timeline],
+    all: &[&'a Timeline],
     as_of: AsOf,
     keys: &Identities,
 ) -> Finding<'a> {
-    let last = last_lines(lines);
-    let is_over = |line: &&Line| match as_of {
-        AsOf::Time(ms) => line.was_dropped_by(ms),
-        _ => line.is_dropped(),
+    let last = last_timelines(timelines);
+    let is_over = |timeline: &&Timeline| match as_of {
+        AsOf::Time(ms) => timeline.was_dropped_by(ms),
+        _ => timeline.is_dropped(),
     };
-    let mut found = match readings(lines, as_of, keys).await {
+    let mut found = match readings(timelines, as_of, keys).await {
         Ok(found) => found,
         Err(error) => return Finding::Missing(format!("{error:#}")),
     };
     if as_of == AsOf::Latest {
-        found.retain(|it| !it.line.is_dropped());
+        found.retain(|it| !it.timeline.is_dropped());
     }
 
     // Before the fork, both sides have one version. After it, one side may have dropped the database.
@@ -105,7 +105,7 @@ async fn find<'a>(
         return Finding::Fork(last);
     }
     if let [only] = &found[..] {
-        match rival_by_clock(only, all, keys).await {
+        match other_reading_by_clock(only, all, keys).await {
             Ok(rival) => found.extend(rival),
             Err(error) => return Finding::Missing(format!("{error:#}")),
         }
@@ -121,29 +121,32 @@ async fn find<'a>(
     }
 
     let AsOf::Time(ms) = as_of else { return Finding::Missing("it has no last version".into()) };
-    if lines.iter().all(|it| ms < it.first_ms()) {
+    if timelines.iter().all(|it| ms < it.first_ms()) {
         return Finding::TooEarly;
     }
-    let spans = list_spans(lines);
+    let spans = list_spans(timelines);
     Finding::Missing(format!("{as_of} is in a gap of its archive, which has {spans}"))
 }
 
-fn fork_options<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Alternative> {
-    lines.into_iter().map(Alternative::of_line).collect()
+fn fork_options<'a>(timelines: impl IntoIterator<Item = &'a Timeline>) -> Vec<Alternative> {
+    timelines.into_iter().map(Alternative::of_timeline).collect()
 }
 
-/// Returns the option for `line`, if a database with its name was dropped before its cluster was
-/// recovered. A plan has only one cluster, so the dropped database must be restored alone.
-fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Alternative> {
-    let earlier = || all.iter().filter(|it| line.descends_from(it.cluster()));
+/// Returns the option for `timeline`, if a database with its name was dropped before its cluster
+/// was recovered. A plan has only one cluster, so the dropped database must be restored alone.
+fn option_after_recovery(timeline: &Timeline, name: &str, all: &[Timeline]) -> Option<Alternative> {
+    let earlier = || all.iter().filter(|it| timeline.descends_from(it.cluster()));
     let was_given_name =
-        earlier().filter(|it| it.id() == line.id()).any(|it| it.is_named_on_purpose(name));
-    let is_rival = |it: &&Line| {
-        it.id() != line.id() && it.is_dropped() && it.database() == name && it.last_version() > 0
+        earlier().filter(|it| it.id() == timeline.id()).any(|it| it.is_named_on_purpose(name));
+    let is_rival = |it: &&Timeline| {
+        it.id() != timeline.id()
+            && it.is_dropped()
+            && it.database() == name
+            && it.last_version() > 0
     };
     let dropped = earlier().rfind(is_rival).filter(|_| !was_given_name)?;
 
-    let mut option = Alternative::of_line(line);
+    let mut option = Alternative::of_timeline(timeline);
     option.description += &format!(
         ". An earlier {name} was dropped before the recovery: restore that one alone, with {}",
         Choice::last(dropped).option().flags
@@ -151,30 +154,33 @@ fn option_after_recovery(line: &Line, name: &str, all: &[Line]) -> Option<Altern
     Some(option)
 }
 
-/// Fails if the operator wants the last state of a cluster that has gone on at another place.
+/// Fails if the operator wants the last state of a cluster that has gone on at another destination.
 fn check_not_left(survey: &Survey, cluster: &str, scope: &Scope<'_>) -> Result<()> {
     let wants_current = scope.as_of == AsOf::Latest && !scope.allows_stale;
-    let facts = survey.facts_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
-    let Some(facts) = facts else { return Ok(()) };
+    let manifest = survey.manifest_of(cluster).filter(|it| it.archived.is_empty() && wants_current);
+    let Some(manifest) = manifest else { return Ok(()) };
 
     let why = format!(
-        "{} turned off its archives here at {}, so this place lacks all that came later. Restore \
-         from the place that it used then. This one has an outdated state",
-        show_cluster(cluster, Some(facts)),
-        show_time(facts.written_ms)
+        "{} turned off its archives here at {}, so this destination lacks all that came later. \
+         Restore from the destination that it used then. This one has an outdated state",
+        show_cluster(cluster, Some(manifest)),
+        show_time(manifest.written_ms)
     );
     let description = survey.describe_cluster(cluster);
     let options = vec![Alternative { flags: "--allow-stale".to_owned(), description }];
     bail!(Unclear { why, options })
 }
 
-/// Groups `lines` by their database. A line of `asked` stands alone for its database.
-fn by_database<'a>(lines: &[&'a Line], asked: &[&Line]) -> BTreeMap<DatabaseId, Vec<&'a Line>> {
-    let mut databases: BTreeMap<DatabaseId, Vec<&Line>> = BTreeMap::new();
-    for line in lines.iter().copied() {
-        let is_asked = asked.iter().any(|it| it.name == line.name);
-        if is_asked || asked.iter().all(|it| it.id() != line.id()) {
-            databases.entry(line.id()).or_default().push(line);
+/// Groups `timelines` by their database. A timeline of `asked` stands alone for its database.
+fn by_database<'a>(
+    timelines: &[&'a Timeline],
+    asked: &[&Timeline],
+) -> BTreeMap<DatabaseId, Vec<&'a Timeline>> {
+    let mut databases: BTreeMap<DatabaseId, Vec<&Timeline>> = BTreeMap::new();
+    for timeline in timelines.iter().copied() {
+        let is_asked = asked.iter().any(|it| it.name == timeline.name);
+        if is_asked || asked.iter().all(|it| it.id() != timeline.id()) {
+            databases.entry(timeline.id()).or_default().push(timeline);
         }
     }
     databases
@@ -188,19 +194,22 @@ pub async fn plan<'a>(
     keys: &Identities,
     is_wanted: impl Fn(&str) -> bool,
 ) -> Result<Plan<'a>> {
-    // A plan has the lines of one cluster, and of one copy of it.
+    // A plan has the timelines of one cluster, and of one copy of it.
     let as_of = scope.as_of;
-    let asked = survey.asked_lines(scope.lines)?;
-    let is_asked = |line: &Line| asked.iter().any(|it| it.name == line.name);
+    let asked = survey.asked_timelines(scope.timelines)?;
+    let is_asked = |timeline: &Timeline| asked.iter().any(|it| it.name == timeline.name);
     let cluster = survey.cluster_for(scope, &asked)?;
     ensure!(!survey.copies.contains_key(&cluster), "the cluster has just forked: try again");
-    ensure!(asked.iter().all(|it| it.cluster() == cluster), "the lines are of several clusters");
+    ensure!(
+        asked.iter().all(|it| it.cluster() == cluster),
+        "the timelines are of several clusters"
+    );
     check_not_left(survey, &cluster, scope)?;
 
-    let own = survey.lines_in(&cluster);
-    let facts = survey.facts_of(&cluster);
+    let own = survey.timelines_in(&cluster);
+    let manifest = survey.manifest_of(&cluster);
     let mut plan = Plan {
-        title: show_cluster(&cluster, facts),
+        title: show_cluster(&cluster, manifest),
         cluster,
         targets: BTreeMap::new(),
         missing: Vec::new(),
@@ -213,11 +222,13 @@ pub async fn plan<'a>(
     let mut unsure = Vec::new();
     let mut disputes = Vec::new();
     let mut databases = by_database(&own, &asked);
-    databases.retain(|_, lines| lines.iter().flat_map(|line| line.names()).any(&is_wanted));
+    databases.retain(|_, timelines| {
+        timelines.iter().flat_map(|timeline| timeline.names()).any(&is_wanted)
+    });
     let searches: Vec<_> = databases.values().map(|it| find(it, &own, as_of, keys)).collect();
     let findings: Vec<_> = stream::iter(searches).buffered(REQUESTS_MAX).collect().await;
-    for (lines, finding) in databases.values().zip(findings) {
-        let [.., newest] = lines[..] else { continue };
+    for (timelines, finding) in databases.values().zip(findings) {
+        let [.., newest] = timelines[..] else { continue };
         match finding {
             Finding::Target(choice) => {
                 choices.extend(plan.unless_stale(choice, scope, is_asked(newest)));
@@ -229,10 +240,12 @@ pub async fn plan<'a>(
                 choices.push(Choice::last(newest));
             }
             Finding::Absent(why) => plan.absent.push((newest, why)),
-            Finding::TooEarly => too_early.push((lines[0], newest)),
+            Finding::TooEarly => too_early.push((timelines[0], newest)),
             Finding::Missing(why) => plan.add_missing(newest.id(), newest.database(), why),
             Finding::Unsure(readings) => unsure.push(readings),
-            Finding::Fork(lines) => disputes.push(Rivals { name: newest.database(), lines }),
+            Finding::Fork(timelines) => {
+                disputes.push(Rivals { name: newest.database(), timelines })
+            }
         }
     }
 
@@ -246,12 +259,15 @@ pub async fn plan<'a>(
     if has_forks && !disputes.is_empty() {
         let why = format!(
             "{as_of} fits several histories, because two copies of the cluster wrote here. Give \
-             one line for each database"
+             one timeline for each database"
         );
-        bail!(Unclear { why, options: fork_options(disputes.into_iter().flat_map(|it| it.lines)) });
+        bail!(Unclear {
+            why,
+            options: fork_options(disputes.into_iter().flat_map(|it| it.timelines))
+        });
     }
     for rivals in disputes {
-        plan.add_rivals(rivals, as_of);
+        plan.add_conflict(rivals, as_of);
     }
     if as_of == AsOf::Latest {
         plan.leave_out_created_again(&survey.lines, is_asked);
@@ -261,21 +277,21 @@ pub async fn plan<'a>(
         plan.judge_early(first, newest, &own, as_of);
     }
     // One side of a fork may be chosen for its drop.
-    let is_ignored = |line: &Line| scope.lines.contains(&line.name) && !has_forks;
-    if let Some((line, why)) = plan.absent.iter().find(|(line, _)| is_ignored(line)) {
+    let is_ignored = |timeline: &Timeline| scope.timelines.contains(&timeline.name) && !has_forks;
+    if let Some((timeline, why)) = plan.absent.iter().find(|(timeline, _)| is_ignored(timeline)) {
         bail!(
             "--line {} does not have {as_of}, because that database {why}: name another time, or \
-             restore that line alone",
-            line.name
+             restore that timeline alone",
+            timeline.name
         );
     }
 
-    // A database without a readable line must not go unmentioned.
+    // A database without a readable timeline must not go unmentioned.
     plan.add_unread(survey);
-    if let Some(facts) = facts {
-        plan.add_unarchived(facts, as_of);
-        if !scope.allows_stale && survey.has_current_facts(&plan.cluster) {
-            plan.add_unexplained_ends(facts);
+    if let Some(manifest) = manifest {
+        plan.add_unarchived(manifest, as_of);
+        if !scope.allows_stale && survey.has_current_manifest(&plan.cluster) {
+            plan.add_unexplained_ends(manifest);
         }
     }
     Ok(plan)
@@ -284,8 +300,8 @@ pub async fn plan<'a>(
 impl<'a> Plan<'a> {
     /// Returns the databases for which the plan says what becomes of them.
     pub fn ids(&self) -> BTreeSet<DatabaseId> {
-        let targets = self.targets.values().map(|it| it.line.id());
-        let absent = self.absent.iter().map(|(line, _)| line.id());
+        let targets = self.targets.values().map(|it| it.timeline.id());
+        let absent = self.absent.iter().map(|(timeline, _)| timeline.id());
         targets.chain(absent).chain(self.missing.iter().map(|it| it.id)).collect()
     }
 
@@ -294,28 +310,28 @@ impl<'a> Plan<'a> {
     }
 
     /// Records a name that the operator must give to one of its databases.
-    fn add_rivals(&mut self, Rivals { name, lines }: Rivals<'a>, as_of: AsOf) {
-        let Some((last, others)) = lines.split_last() else { return };
+    fn add_conflict(&mut self, Rivals { name, timelines }: Rivals<'a>, as_of: AsOf) {
+        let Some((last, others)) = timelines.split_last() else { return };
         self.targets.remove(name);
-        self.absent.extend(others.iter().map(|line| (*line, "may have lost its name")));
+        self.absent.extend(others.iter().map(|timeline| (*timeline, "may have lost its name")));
         self.missing.push(Missing {
             id: last.id(),
             database: name.to_owned(),
             why: format!("{as_of} fits several histories, because a clock was set back"),
-            lack: Lack::Choice(fork_options(lines.iter().copied())),
+            lack: Lack::Choice(fork_options(timelines.iter().copied())),
         });
     }
 
-    /// Returns `choice`, unless it is the end of a line that its database is known to have outlived.
+    /// Returns `choice`, unless it ends a timeline that its database is known to have outlived.
     fn unless_stale(
         &mut self,
         choice: Choice<'a>,
         scope: &Scope<'_>,
         is_asked: bool,
     ) -> Option<Choice<'a>> {
-        let line = choice.line;
+        let timeline = choice.timeline;
         let is_end = scope.as_of == AsOf::Latest || choice.is_past_end;
-        let Some(known) = line.known().filter(|_| is_end && !line.is_dropped()) else {
+        let Some(known) = timeline.known().filter(|_| is_end && !timeline.is_dropped()) else {
             return Some(choice);
         };
 
@@ -324,39 +340,40 @@ impl<'a> Plan<'a> {
             AsOf::Latest | AsOf::Version(_) => true,
         });
         if is_gone && !is_asked {
-            self.absent.push((line, "was dropped or replaced after the end of its archive"));
+            self.absent.push((timeline, "was dropped or replaced after the end of its archive"));
             return None;
         }
 
         // An application must not start on old rows that pass for current ones.
-        let Some(why) = line.why_stale().filter(|_| !scope.allows_stale) else {
+        let Some(why) = timeline.why_stale().filter(|_| !scope.allows_stale) else {
             return Some(choice);
         };
         self.missing.push(Missing {
             id: known.id,
             database: known.name.clone(),
             why: format!("{why} (--allow-stale restores that version)"),
-            lack: if line.is_off() { Lack::Off } else { Lack::Version },
+            lack: if timeline.is_off() { Lack::Off } else { Lack::Version },
         });
         None
     }
 
     /// Leaves out each database that a client may have created after a drop. It may be empty, and
-    /// the dropped one the one to restore. `all` are the lines of the place.
-    fn leave_out_created_again(&mut self, all: &[Line], is_asked: impl Fn(&Line) -> bool) {
-        let mut dropped: BTreeMap<&str, Vec<&Line>> = BTreeMap::new();
-        for (line, _) in self.absent.iter().filter(|(line, _)| line.last_version() > 0) {
-            dropped.entry(line.database()).or_default().push(line);
+    /// the dropped one the one to restore. `all` are the timelines of the destination.
+    fn leave_out_created_again(&mut self, all: &[Timeline], is_asked: impl Fn(&Timeline) -> bool) {
+        let mut dropped: BTreeMap<&str, Vec<&Timeline>> = BTreeMap::new();
+        for (timeline, _) in self.absent.iter().filter(|(timeline, _)| timeline.last_version() > 0)
+        {
+            dropped.entry(timeline.database()).or_default().push(timeline);
         }
 
         self.targets.retain(|name, choice| {
-            let line = choice.line;
-            if line.is_named_on_purpose(name) || is_asked(line) {
+            let timeline = choice.timeline;
+            if timeline.is_named_on_purpose(name) || is_asked(timeline) {
                 return true;
             }
             let options = match dropped.remove(name) {
-                Some(rivals) => fork_options(rivals.into_iter().chain([line])),
-                None => Vec::from_iter(option_after_recovery(line, name, all)),
+                Some(rivals) => fork_options(rivals.into_iter().chain([timeline])),
+                None => Vec::from_iter(option_after_recovery(timeline, name, all)),
             };
             if options.is_empty() {
                 return true;
@@ -365,7 +382,7 @@ impl<'a> Plan<'a> {
             let why = "a last version fits several histories, because that database was dropped, \
                        and a client may have created it again";
             self.missing.push(Missing {
-                id: line.id(),
+                id: timeline.id(),
                 database: (*name).to_owned(),
                 why: why.to_owned(),
                 lack: Lack::Choice(options),
@@ -380,7 +397,7 @@ impl<'a> Plan<'a> {
         &mut self,
         choices: Vec<Choice<'a>>,
         has_forks: bool,
-        is_asked: impl Fn(&Line) -> bool,
+        is_asked: impl Fn(&Timeline) -> bool,
     ) -> Vec<Rivals<'a>> {
         let mut claims: BTreeMap<&str, Vec<Choice<'a>>> = BTreeMap::new();
         for choice in choices {
@@ -389,27 +406,31 @@ impl<'a> Plan<'a> {
 
         let mut disputes = Vec::new();
         for (name, mut rivals) in claims {
-            // A line that was turned off stays open when its database loses the name.
+            // A timeline that was turned off stays open when its database loses the name.
             let beats = |a: &Choice<'_>, b: &Choice<'_>| {
-                if is_asked(a.line) || is_asked(b.line) {
-                    return !is_asked(b.line);
+                if is_asked(a.timeline) || is_asked(b.timeline) {
+                    return !is_asked(b.timeline);
                 }
-                !has_forks && b.is_open_end() && a.line.follows(b.line)
+                !has_forks && b.is_open_end() && a.timeline.follows(b.timeline)
             };
             let wins = |a: &Choice<'_>| rivals.iter().all(|b| std::ptr::eq(a, b) || beats(a, b));
             let Some(winner) = rivals.iter().position(wins) else {
-                disputes.push(Rivals { name, lines: rivals.iter().map(|it| it.line).collect() });
+                disputes.push(Rivals {
+                    name,
+                    timelines: rivals.iter().map(|it| it.timeline).collect(),
+                });
                 continue;
             };
 
             self.targets.insert(name, rivals.swap_remove(winner));
-            for Choice { line, .. } in rivals {
-                match line.known().filter(|it| it.name != name && it.until_ms.is_none()) {
+            for Choice { timeline, .. } in rivals {
+                match timeline.known().filter(|it| it.name != name && it.until_ms.is_none()) {
                     Some(known) => {
-                        let why = format!("its line {} ends before it got this name", line.name);
+                        let why =
+                            format!("its timeline {} ends before it got this name", timeline.name);
                         self.add_missing(known.id, &known.name, why);
                     }
-                    None => self.absent.push((line, "had lost its name to another one")),
+                    None => self.absent.push((timeline, "had lost its name to another one")),
                 }
             }
         }
@@ -422,16 +443,16 @@ impl<'a> Plan<'a> {
         &mut self,
         readings: &[Choice<'a>],
         as_of: AsOf,
-        is_asked: impl Fn(&Line) -> bool,
+        is_asked: impl Fn(&Timeline) -> bool,
     ) -> Option<Rivals<'a>> {
-        let [Choice { line, database, .. }, ..] = *readings else { return None };
-        match self.targets.get(database).map(|it| it.line) {
+        let [Choice { timeline, database, .. }, ..] = *readings else { return None };
+        match self.targets.get(database).map(|it| it.timeline) {
             Some(other) if is_asked(other) => {
-                self.absent.push((line, "had lost its name to another one"));
+                self.absent.push((timeline, "had lost its name to another one"));
                 return None;
             }
-            Some(other) if !is_asked(line) => {
-                return Some(Rivals { name: database, lines: vec![line, other] });
+            Some(other) if !is_asked(timeline) => {
+                return Some(Rivals { name: database, timelines: vec![timeline, other] });
             }
             _ => {}
         }
@@ -445,13 +466,19 @@ impl<'a> Plan<'a> {
             format!("restore it alone, with {}", flags.join(" or "))
         };
         let why = format!("{as_of} fits several histories{}: {advice}", explain(readings));
-        self.add_missing(line.id(), database, why);
+        self.add_missing(timeline.id(), database, why);
         None
     }
 
     /// Decides whether a database existed at a time before its first version. `first` and `newest`
-    /// are its lines, and `all` those of the cluster.
-    fn judge_early(&mut self, first: &'a Line, newest: &'a Line, all: &[&Line], as_of: AsOf) {
+    /// are its timelines, and `all` those of the cluster.
+    fn judge_early(
+        &mut self,
+        first: &'a Timeline,
+        newest: &'a Timeline,
+        all: &[&Timeline],
+        as_of: AsOf,
+    ) {
         // Its times are too late if the clock was set back after the database was made.
         let since_ms = first.known().map_or(0, |it| it.since_ms);
         let own_times = first.pieces.iter().map(|it| it.file.name.earliest_ms);
@@ -466,7 +493,7 @@ impl<'a> Plan<'a> {
         let name = first.pieces.first().map_or("", |it| &it.file.name.database);
         let replaces = |target: &Choice<'_>| {
             let may_be_import = first.origin() != Some(Origin::Created) || since_ms == 0;
-            may_be_import && target.line.is_dropped() && first.id() > target.line.id()
+            may_be_import && target.timeline.is_dropped() && first.id() > target.timeline.id()
         };
 
         let is_absent = is_later || was_empty || self.targets.get(name).is_some_and(replaces);
@@ -489,40 +516,43 @@ impl<'a> Plan<'a> {
             let Some(id) = directory.strip_prefix(&prefix).and_then(|id| id.parse().ok()) else {
                 continue;
             };
-            let known = survey.facts_of(&self.cluster).and_then(|facts| facts.database(id));
+            let known =
+                survey.manifest_of(&self.cluster).and_then(|manifest| manifest.database(id));
             self.add_missing(id, known.map_or(directory, |it| &it.name), format!("{error:#}"));
         }
     }
 
-    /// Adds the databases whose line has ended after the list of databases was written. The place
-    /// may have been copied, or the cluster lost, before it got the files of a replacement.
-    fn add_unexplained_ends(&mut self, facts: &Facts) {
-        let is_unexplained = |line: &Line| {
-            let is_listed = facts.database(line.id()).is_some_and(|it| it.until_ms.is_none());
-            let has_successor = self.targets.contains_key(line.database())
-                || self.missing.iter().any(|it| it.database == line.database());
+    /// Adds the databases whose timeline has ended after the list of databases was written. The
+    /// destination may have been copied, or the cluster lost, before it got the files of a
+    /// replacement.
+    fn add_unexplained_ends(&mut self, manifest: &Manifest) {
+        let is_unexplained = |timeline: &Timeline| {
+            let is_listed =
+                manifest.database(timeline.id()).is_some_and(|it| it.until_ms.is_none());
+            let has_successor = self.targets.contains_key(timeline.database())
+                || self.missing.iter().any(|it| it.database == timeline.database());
             is_listed && !has_successor
         };
-        let unexplained: Vec<&Line> = self
+        let unexplained: Vec<&Timeline> = self
             .absent
-            .extract_if(.., |(line, why)| *why == DROPPED && is_unexplained(line))
-            .map(|(line, _)| line)
+            .extract_if(.., |(timeline, why)| *why == DROPPED && is_unexplained(timeline))
+            .map(|(timeline, _)| timeline)
             .collect();
 
-        for line in unexplained {
+        for timeline in unexplained {
             let why = format!(
-                "it was dropped or replaced at the very end of this place, which lacks what \
+                "it was dropped or replaced at the very end of this destination, which lacks what \
                  followed (--line {} restores it as it was before, and --allow-stale leaves it out)",
-                line.name
+                timeline.name
             );
-            self.add_missing(line.id(), line.database(), why);
+            self.add_missing(timeline.id(), timeline.database(), why);
         }
     }
 
-    /// Adds the databases that the cluster had, and of which the place has no file.
-    fn add_unarchived(&mut self, facts: &Facts, as_of: AsOf) {
+    /// Adds the databases that the cluster had, and of which the destination has no file.
+    fn add_unarchived(&mut self, manifest: &Manifest, as_of: AsOf) {
         let planned = self.ids();
-        for known in &facts.databases {
+        for known in &manifest.databases {
             let existed = match as_of {
                 AsOf::Time(ms) => known.since_ms < ms && known.until_ms.is_none_or(|end| ms < end),
                 _ => known.until_ms.is_none(),
@@ -531,7 +561,7 @@ impl<'a> Plan<'a> {
                 self.missing.push(Missing {
                     id: known.id,
                     database: known.name.clone(),
-                    why: "this place has no file of it".to_owned(),
+                    why: "this destination has no file of it".to_owned(),
                     lack: Lack::Files,
                 });
             }

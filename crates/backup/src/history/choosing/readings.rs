@@ -9,29 +9,29 @@ use std::sync::Arc;
 use anyhow::{Result, bail, ensure};
 
 use super::as_of::AsOf;
-use super::lineage::last_lines;
+use super::lineage::last_timelines;
 use super::unclear::Alternative;
 use crate::encryption::Identities;
-use crate::history::line::{File, Line, Piece};
 use crate::history::rebuild::is_damage;
 use crate::history::segment::{self, Time};
 use crate::history::summary::{SpanEnd, spans};
+use crate::history::timeline::{File, Piece, Timeline};
 
 /// A step back of this size means that a clock was set. A smaller one is skew between members.
 pub(super) const STEP_MIN_MS: u64 = 1000;
 
 /// A busy leader may read the clock for its manifest this long before it reads the versions.
-const FACTS_LEAD_MAX_MS: u64 = 10_000;
+const MANIFEST_LEAD_MAX_MS: u64 = 10_000;
 
-/// One version of one line.
+/// One version of one timeline.
 pub struct Choice<'a> {
-    pub line: &'a Line,
+    pub timeline: &'a Timeline,
     pub version: u64,
     /// Name that the database had then.
     pub database: &'a str,
-    /// Two lines share the files before their fork.
+    /// Two timelines share the files before their fork.
     file: Option<&'a Arc<File>>,
-    /// True when the wanted time is after the line's end. The database may have changed by then.
+    /// True if the wanted time is after the timeline's end. The database may have changed by then.
     pub(super) is_past_end: bool,
     /// For a wanted time: the next time that the archive has after it.
     pub(crate) until_ms: Option<u64>,
@@ -40,17 +40,17 @@ pub struct Choice<'a> {
 }
 
 impl<'a> Choice<'a> {
-    fn new(line: &'a Line, piece: &'a Piece, version: u64) -> Choice<'a> {
+    fn new(timeline: &'a Timeline, piece: &'a Piece, version: u64) -> Choice<'a> {
         let database = &piece.file.name.database;
-        Choice { version, database, file: Some(&piece.file), ..Choice::last(line) }
+        Choice { version, database, file: Some(&piece.file), ..Choice::last(timeline) }
     }
 
-    pub(crate) fn last(line: &'a Line) -> Choice<'a> {
-        let version = line.last_version();
+    pub(crate) fn last(timeline: &'a Timeline) -> Choice<'a> {
+        let version = timeline.last_version();
         Choice {
-            line,
+            timeline,
             version,
-            database: line.database(),
+            database: timeline.database(),
             file: None,
             is_past_end: false,
             until_ms: None,
@@ -58,22 +58,23 @@ impl<'a> Choice<'a> {
         }
     }
 
-    /// True when it is the end of its line, and the database may have had later commits.
+    /// True when it is the end of its timeline, and the database may have had later commits.
     pub fn is_open_end(&self) -> bool {
-        self.file.is_none() && self.line.replaced_by.is_none()
+        self.file.is_none() && self.timeline.replaced_by.is_none()
     }
 
     pub(super) fn option(&self) -> Alternative {
-        let flags = format!("--line {} --as-of {}", self.line.name, self.version);
-        Alternative { flags, description: self.line.describe() }
+        let flags = format!("--line {} --as-of {}", self.timeline.name, self.version);
+        Alternative { flags, description: self.timeline.describe() }
     }
 
-    /// `other` is of the same line, or of a later one.
+    /// `other` is of the same timeline, or of a later one.
     fn equals(&self, other: &Choice<'_>) -> bool {
         let shares_file = self.file.zip(other.file).is_some_and(|(a, b)| Arc::ptr_eq(a, b));
-        let is_joint = self.version == self.line.last_version() && self.line.meets(other.line);
+        let is_joint =
+            self.version == self.timeline.last_version() && self.timeline.meets(other.timeline);
         self.version == other.version
-            && (shares_file || is_joint || self.line.name == other.line.name)
+            && (shares_file || is_joint || self.timeline.name == other.timeline.name)
     }
 }
 
@@ -113,28 +114,28 @@ async fn periods(
         Ok(())
     };
 
-    let head = segment::read(&piece.file.place, piece.file.bytes, keys, &mut each).await?;
+    let head = segment::read(&piece.file.path, piece.file.bytes, keys, &mut each).await?;
     end_period(&head, Moment { version: head.end.version, time: head.end.time });
     Ok(found)
 }
 
 /// Returns another version that the time of `choice` may mean, because a clock was set back. The
 /// archive does not say whether that clock was wrong before the step or after it.
-pub(super) async fn rival_by_clock<'a>(
+pub(super) async fn other_reading_by_clock<'a>(
     choice: &Choice<'a>,
-    lines: &[&'a Line],
+    timelines: &[&'a Timeline],
     keys: &Identities,
 ) -> Result<Option<Choice<'a>>> {
-    match later_rival(choice, lines, keys).await? {
+    match later_reading(choice, timelines, keys).await? {
         Some(rival) => Ok(Some(rival)),
-        None => earlier_rival(choice, keys).await,
+        None => earlier_reading(choice, keys).await,
     }
 }
 
 /// A clock that was behind has stamped commits too early. If the time goes back before `choice`, and
 /// has not caught up there, those commits may be from after the wanted time. Returns the version
 /// before them.
-async fn earlier_rival<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Option<Choice<'a>>> {
+async fn earlier_reading<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Option<Choice<'a>>> {
     let Some(unseen_ms) = &choice.unseen_ms else { return Ok(None) };
     let since_ms = *unseen_ms.start();
     let may_have_step = |piece: &&Piece| {
@@ -145,9 +146,9 @@ async fn earlier_rival<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Opt
         it.version < choice.version && it.until_ms < it.from.ms && unseen_ms.contains(&it.from.ms)
     };
 
-    for piece in choice.line.segments().filter(may_have_step) {
+    for piece in choice.timeline.segments().filter(may_have_step) {
         if let Some(step) = periods(piece, keys, goes_back).await?.first() {
-            let rival = Choice::new(choice.line, piece, step.version);
+            let rival = Choice::new(choice.timeline, piece, step.version);
             return Ok(Some(Choice { until_ms: Some(step.until_ms), ..rival }));
         }
     }
@@ -155,18 +156,18 @@ async fn earlier_rival<'a>(choice: &Choice<'a>, keys: &Identities) -> Result<Opt
 }
 
 /// A clock that was ahead has stamped commits too late. If the time goes back after `choice`, those
-/// commits may be from before the wanted time. Returns the version at which it goes back. `lines`
-/// are those that may have followed.
-async fn later_rival<'a>(
+/// commits may be from before the wanted time. Returns the version at which it goes back.
+/// `timelines` are those that may have followed.
+async fn later_reading<'a>(
     choice: &Choice<'a>,
-    lines: &[&'a Line],
+    timelines: &[&'a Timeline],
     keys: &Identities,
 ) -> Result<Option<Choice<'a>>> {
     let Some(until_ms) = choice.until_ms else { return Ok(None) };
     let is_before = |ms: u64| ms.saturating_add(STEP_MIN_MS) <= until_ms;
 
-    // In the line of `choice`, a step shows as a commit that is stamped before the previous one.
-    let own = choice.line;
+    // In the timeline of `choice`, a step is a commit that is stamped before the previous one.
+    let own = choice.timeline;
     let goes_back = |it: &Period| {
         it.version > choice.version && is_before(it.until_ms) && it.until_ms < it.from.ms
     };
@@ -178,22 +179,22 @@ async fn later_rival<'a>(
         }
     }
 
-    // A later line may contain the step, or may have begun after it.
+    // A later timeline may contain the step, or may have begun after it.
     let is_early = |it: &&Piece| {
         it.file.name.database == choice.database && is_before(it.file.name.earliest_ms)
     };
-    for line in lines.iter().copied().filter(|it| it.follows(own)) {
-        let early: Vec<&Piece> = line.segments().filter(is_early).collect();
+    for timeline in timelines.iter().copied().filter(|it| it.follows(own)) {
+        let early: Vec<&Piece> = timeline.segments().filter(is_early).collect();
         let (Some(first), Some(last)) = (early.first(), early.last()) else { continue };
         // Another database may have had the name before, and end later under another one.
-        let index = segment::read_head(&last.file.place, last.file.bytes).await?.end.index;
-        if line.id() != own.id() && own.end.is_some_and(|end| index < end.index) {
+        let index = segment::read_head(&last.file.path, last.file.bytes).await?.end.index;
+        if timeline.id() != own.id() && own.end.is_some_and(|end| index < end.index) {
             continue;
         }
 
         let steps = periods(first, keys, |it| it.until_ms < it.from.ms).await?;
         let version = steps.first().map_or(first.file.name.from, |it| it.version);
-        let rival = Choice::new(line, first, version);
+        let rival = Choice::new(timeline, first, version);
         if !choice.equals(&rival) {
             return Ok(Some(rival));
         }
@@ -201,62 +202,70 @@ async fn later_rival<'a>(
 
     // If the database had no commit after the step, its own files do not show the step. The
     // manifest can: if it was written at 11:30, and lists a version that is stamped 12:00, the
-    // clock went back in between. The wanted time may then mean the end of the line.
+    // clock went back in between. The wanted time may then mean the end of the timeline.
     let passed_ms = own.passed_by_ms(choice.version).filter(|_| !own.is_fork());
-    let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(FACTS_LEAD_MAX_MS)));
+    let is_early = passed_ms.is_some_and(|ms| is_before(ms.saturating_add(MANIFEST_LEAD_MAX_MS)));
     Ok(is_early.then(|| Choice::last(own)))
 }
 
-/// Returns the versions of `line` that fit `as_of`, and can be reached from a backup.
-async fn fitting<'a>(line: &'a Line, as_of: AsOf, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+/// Returns the versions of `timeline` that fit `as_of`, and can be reached from a backup.
+async fn fitting<'a>(
+    timeline: &'a Timeline,
+    as_of: AsOf,
+    keys: &Identities,
+) -> Result<Vec<Choice<'a>>> {
     let mut found = match as_of {
-        AsOf::Latest => return Ok(vec![Choice::last(line)]),
+        AsOf::Latest => return Ok(vec![Choice::last(timeline)]),
         AsOf::Version(version) => {
             // A missing file has its versions too. The restore then names that file.
-            let piece = line.pieces.iter().find(|it| version <= it.to);
-            Vec::from_iter(piece.map(|piece| Choice::new(line, piece, version)))
+            let piece = timeline.pieces.iter().find(|it| version <= it.to);
+            Vec::from_iter(piece.map(|piece| Choice::new(timeline, piece, version)))
         }
         AsOf::Time(ms) => {
-            let mut found = in_missing_files(line, ms)?;
-            found.append(&mut in_segments(line, ms, keys).await?);
+            let mut found = in_missing_files(timeline, ms)?;
+            found.append(&mut in_segments(timeline, ms, keys).await?);
             found
         }
     };
 
     // Older files that have not expired yet lack their backup.
-    let first = line.backups().next().map_or(0, |backup| backup.to);
+    let first = timeline.backups().next().map_or(0, |backup| backup.to);
     found.retain(|it| it.version >= first);
     Ok(found)
 }
 
 /// Returns a version of each missing file that had the time `ms`. Its restore names that file.
 /// Fails if a backup has that version: the restore would succeed, but perhaps with a later commit.
-fn in_missing_files(line: &Line, ms: u64) -> Result<Vec<Choice<'_>>> {
+fn in_missing_files(timeline: &Timeline, ms: u64) -> Result<Vec<Choice<'_>>> {
     let mut found = Vec::new();
-    let before_holes = spans(line).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
+    let before_holes = spans(timeline).into_iter().filter(|it| it.end == SpanEnd::MissingFile);
     for span in before_holes.filter(|it| it.last_ms <= ms) {
-        let next = line.segments().find(|it| it.file.name.from > span.last_version);
+        let next = timeline.segments().find(|it| it.file.name.from > span.last_version);
         if let Some(next) = next.filter(|it| ms < it.file.name.earliest_ms) {
             let before = span.last_version;
             ensure!(
-                line.backups().all(|backup| backup.to != before + 1),
+                timeline.backups().all(|backup| backup.to != before + 1),
                 "a file is missing, so the archive does not know the version at that time: the \
                  last version before it is {before}, and a backup has version {}",
                 before + 1
             );
-            found.push(Choice::new(line, next, before + 1));
+            found.push(Choice::new(timeline, next, before + 1));
         }
     }
     Ok(found)
 }
 
 /// Returns the versions that were the newest at the time `ms`. A wrong clock can make several.
-async fn in_segments<'a>(line: &'a Line, ms: u64, keys: &Identities) -> Result<Vec<Choice<'a>>> {
+async fn in_segments<'a>(
+    timeline: &'a Timeline,
+    ms: u64,
+    keys: &Identities,
+) -> Result<Vec<Choice<'a>>> {
     let covers = |it: &&Piece| (it.file.name.earliest_ms..it.file.name.latest_ms).contains(&ms);
     let has_time = |it: &Period| (it.from.ms..it.until_ms).contains(&ms);
 
     let mut found = Vec::new();
-    for piece in line.segments().filter(covers) {
+    for piece in timeline.segments().filter(covers) {
         let fitting = match periods(piece, keys, has_time).await {
             Err(error) if is_damage(&error) => {
                 bail!("{error}: the last version before it is {}", piece.file.name.from)
@@ -272,47 +281,49 @@ async fn in_segments<'a>(line: &'a Line, ms: u64, keys: &Identities) -> Result<V
             found.push(Choice {
                 until_ms: Some(until_ms),
                 unseen_ms: Some(from.ms..=ms),
-                ..Choice::new(line, piece, version)
+                ..Choice::new(timeline, piece, version)
             });
         }
     }
     Ok(found)
 }
 
-/// Returns each version that `as_of` may mean. `lines` are in the order of a survey.
+/// Returns each version that `as_of` may mean. `timelines` are in the order of a survey.
 pub(crate) async fn readings<'a>(
-    lines: &[&'a Line],
+    timelines: &[&'a Timeline],
     as_of: AsOf,
     keys: &Identities,
 ) -> Result<Vec<Choice<'a>>> {
-    let last = last_lines(lines);
+    let last = last_timelines(timelines);
     if as_of == AsOf::Latest {
         return Ok(last.into_iter().map(Choice::last).collect());
     }
 
     let mut found: Vec<Choice<'a>> = Vec::new();
-    for line in lines {
-        for choice in fitting(line, as_of, keys).await? {
+    for timeline in timelines {
+        for choice in fitting(timeline, as_of, keys).await? {
             found.retain(|other| !other.equals(&choice));
             found.push(choice);
         }
     }
 
-    // An idle database writes no files, so a line's last version may hold long after its end.
+    // An idle database writes no files, so a timeline's last version may hold long after its end.
     let AsOf::Time(ms) = as_of else { return Ok(found) };
-    for line in lines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
-        // No file says when the database was renamed between two lines.
-        let has_same_name = |next: &Line| {
-            next.backups().next().is_some_and(|first| first.file.name.database == line.database())
+    for timeline in timelines.iter().filter(|it| !it.is_dropped() && it.end_ms() <= ms) {
+        // No file says when the database was renamed between two timelines.
+        let has_same_name = |next: &Timeline| {
+            next.backups()
+                .next()
+                .is_some_and(|first| first.file.name.database == timeline.database())
         };
-        let is_unchanged = lines
+        let is_unchanged = timelines
             .iter()
-            .any(|next| line.meets(next) && has_same_name(next) && ms < next.first_ms());
-        let is_open = last.iter().any(|it| it.name == line.name);
-        let unseen_ms = Some(line.end_ms()..=ms);
-        let choice = Choice { is_past_end: !is_unchanged, unseen_ms, ..Choice::last(line) };
+            .any(|next| timeline.meets(next) && has_same_name(next) && ms < next.first_ms());
+        let is_open = last.iter().any(|it| it.name == timeline.name);
+        let unseen_ms = Some(timeline.end_ms()..=ms);
+        let choice = Choice { is_past_end: !is_unchanged, unseen_ms, ..Choice::last(timeline) };
 
-        // Several lines in a row may have that one version.
+        // Several timelines in a row may have that one version.
         if (is_unchanged || is_open) && !found.iter().any(|it| choice.equals(it)) {
             found.retain(|it| !(is_unchanged && it.equals(&choice)));
             found.push(choice);

@@ -13,10 +13,10 @@ use quire_base::DatabaseId;
 use super::copies;
 use super::survey::Survey;
 use crate::history::directory::Directory;
-use crate::history::facts::Facts;
-use crate::history::line::Line;
+use crate::history::manifest::Manifest;
 use crate::history::root::{REQUESTS_MAX, root_of};
 use crate::history::segment::read_head;
+use crate::history::timeline::Timeline;
 use crate::place::Place;
 
 /// The directories that a survey lists.
@@ -28,18 +28,18 @@ enum Listed<'a> {
 }
 
 impl Listed<'_> {
-    fn has(self, directory: &str, stored: &BTreeMap<String, Vec<Facts>>) -> bool {
+    fn has(self, directory: &str, stored: &BTreeMap<String, Vec<Manifest>>) -> bool {
         let Listed::Likely(name, ids) = self else { return true };
         let Some((cluster, id)) = parse_directory_name(directory) else { return true };
         let Some(all) = stored.get(cluster).filter(|all| !all.is_empty()) else { return true };
         let may_have_had_name =
-            |facts: &Facts| facts.database(id).is_none_or(|it| it.may_have_had_name(name));
+            |manifest: &Manifest| manifest.database(id).is_none_or(|it| it.may_have_had_name(name));
         ids.contains(&id) || all.iter().any(may_have_had_name)
     }
 }
 
 /// One copy of a cluster with a fork, and all its copies.
-type View<'a> = (&'a Arc<Facts>, &'a [Arc<Facts>]);
+type View<'a> = (&'a Arc<Manifest>, &'a [Arc<Manifest>]);
 
 /// Reads `CLUSTER-ID`. Other programs leave directories such as `CLUSTER-ID (1)`.
 fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
@@ -48,7 +48,7 @@ fn parse_directory_name(name: &str) -> Option<(&str, DatabaseId)> {
 }
 
 impl Survey {
-    /// With `database`, it has only the lines of the databases that have ever had this name.
+    /// With `database`, it has only the timelines of the databases that have ever had this name.
     pub async fn read(archive: &Place, database: Option<&str>) -> Result<Survey> {
         Survey::read_view(archive, database, Listed::All, None).await
     }
@@ -59,21 +59,22 @@ impl Survey {
     pub async fn read_one(archive: &Place, name: &str, ids: &[DatabaseId]) -> Result<Survey> {
         let survey =
             Survey::read_view(archive, Some(name), Listed::Likely(name, ids), None).await?;
-        let agrees = |line: &Line| {
-            let is_as_listed = line.known().is_some_and(|known| {
-                known.name == line.database() && known.until_ms.is_some() == line.is_dropped()
+        let agrees = |timeline: &Timeline| {
+            let is_as_listed = timeline.known().is_some_and(|known| {
+                known.name == timeline.database()
+                    && known.until_ms.is_some() == timeline.is_dropped()
             });
-            is_as_listed && survey.has_current_facts(line.cluster())
+            is_as_listed && survey.has_current_manifest(timeline.cluster())
         };
         let is_settled = !survey.lines.is_empty() && survey.lines.iter().all(agrees);
-        if is_settled && survey.unread_facts.is_empty() {
+        if is_settled && survey.unread_manifests.is_empty() {
             return Ok(survey);
         }
         Survey::read(archive, Some(name)).await
     }
 
-    /// Reads the place again, without the files that other copies of its cluster than `copy` wrote.
-    pub async fn read_copy(&self, archive: &Place, copy: &Arc<Facts>) -> Result<Survey> {
+    /// Reads the destination again, without the files of all copies of the cluster but `copy`.
+    pub async fn read_copy(&self, archive: &Place, copy: &Arc<Manifest>) -> Result<Survey> {
         let all = self.copies.get(&copy.cluster).map_or(&[][..], Vec::as_slice);
         Survey::read_view(archive, None, Listed::All, Some((copy, all))).await
     }
@@ -88,17 +89,17 @@ impl Survey {
         let root = root_of(archive);
         let mut survey = Survey::default();
         let mut directories = Vec::new();
-        let mut stored: BTreeMap<String, Vec<Facts>> = BTreeMap::new();
+        let mut stored: BTreeMap<String, Vec<Manifest>> = BTreeMap::new();
         for entry in root.list().await? {
             let Some(bytes) = entry.bytes else {
                 directories.push(entry.name);
                 continue;
             };
-            let Some((cluster, _)) = Facts::parse_name(&entry.name) else { continue };
-            match Facts::read_file(&root, &entry.name, bytes).await {
-                Ok(facts) => stored.entry(cluster.to_owned()).or_default().extend(facts),
+            let Some((cluster, _)) = Manifest::parse_name(&entry.name) else { continue };
+            match Manifest::read_file(&root, &entry.name, bytes).await {
+                Ok(manifest) => stored.entry(cluster.to_owned()).or_default().extend(manifest),
                 Err(error) => {
-                    survey.unread_facts.insert(cluster.to_owned(), error);
+                    survey.unread_manifests.insert(cluster.to_owned(), error);
                 }
             }
         }
@@ -108,32 +109,34 @@ impl Survey {
         let mut reads = Vec::new();
         for name in &directories {
             let view = view.filter(|(copy, _)| name.starts_with(&copy.cluster));
-            reads.push(read_lines(root.join(name), database, view));
+            reads.push(read_timelines(root.join(name), database, view));
         }
         let found: Vec<_> = stream::iter(reads).buffered(REQUESTS_MAX).collect().await;
-        for (name, lines) in directories.into_iter().zip(found) {
-            match lines {
-                Ok(lines) => survey.lines.extend(lines),
+        for (name, timelines) in directories.into_iter().zip(found) {
+            match timelines {
+                Ok(timelines) => survey.lines.extend(timelines),
                 Err(error) => {
                     survey.unread_directories.insert(name, error);
                 }
             }
         }
 
-        // Each line gets the manifest of the copy that wrote it. A view drops the other copies.
+        // Each timeline gets the manifest of the copy that wrote it. A view drops the other copies.
         for (cluster, stored) in stored {
             match view.filter(|(copy, _)| copy.cluster == cluster) {
                 Some((copy, all)) => {
-                    let is_own = |line: &Line| {
-                        copies::owners(line, all).iter().any(|it| Arc::ptr_eq(it, copy))
+                    let is_own = |timeline: &Timeline| {
+                        copies::owners(timeline, all).iter().any(|it| Arc::ptr_eq(it, copy))
                     };
-                    survey.lines.retain(|line| line.cluster() != cluster || is_own(line));
-                    copies::order_lines(&mut survey.lines, copy);
-                    survey.add_facts(cluster, vec![copy.clone()]);
+                    survey
+                        .lines
+                        .retain(|timeline| timeline.cluster() != cluster || is_own(timeline));
+                    copies::order_timelines(&mut survey.lines, copy);
+                    survey.add_manifest(cluster, vec![copy.clone()]);
                 }
                 None => {
-                    let found = copies::find(stored, &survey.lines_in(&cluster));
-                    survey.add_facts(cluster, found);
+                    let found = copies::find(stored, &survey.timelines_in(&cluster));
+                    survey.add_manifest(cluster, found);
                 }
             }
         }
@@ -145,77 +148,83 @@ impl Survey {
         }
 
         // A database's id is a position in the log, which a recovered cluster continues.
-        survey.lines.sort_by_cached_key(|line| {
-            let recoveries = line.facts.as_ref().map_or(0, |it| it.recovered_from.len());
-            (recoveries, line.cluster().to_owned(), line.id(), line.run())
+        survey.lines.sort_by_cached_key(|timeline| {
+            let recoveries = timeline.manifest.as_ref().map_or(0, |it| it.recovered_from.len());
+            (recoveries, timeline.cluster().to_owned(), timeline.id(), timeline.run())
         });
         Ok(survey)
     }
 
-    /// Tells each line how much of its cluster's log a recovery has kept, and with what a line
-    /// after a recovery begins.
+    /// Tells each timeline how much of its cluster's log a recovery has kept, and with what a
+    /// timeline after a recovery begins.
     async fn add_recoveries(&mut self) {
         let mut reads = Vec::new();
-        for line in &mut self.lines {
-            let successors = self.facts.values().filter(|it| it.descends_from(line.cluster()));
+        for timeline in &mut self.lines {
+            let successors =
+                self.manifests.values().filter(|it| it.descends_from(timeline.cluster()));
             let first_leaders = successors.filter_map(|it| it.leaders.first());
             // The recovery's own entry stands between the kept ones and those of the first leader.
-            line.recovered_until = first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
+            timeline.recovered_until =
+                first_leaders.map(|it| it.first_index.saturating_sub(1)).min();
 
-            let is_successor = line.facts.as_ref().is_some_and(|it| !it.recovered_from.is_empty());
-            let first = line.segments().next().filter(|_| is_successor).map(|it| it.file.clone());
+            let is_successor =
+                timeline.manifest.as_ref().is_some_and(|it| !it.recovered_from.is_empty());
+            let first =
+                timeline.segments().next().filter(|_| is_successor).map(|it| it.file.clone());
             if let Some(file) = first {
                 reads.push(async move {
-                    line.begin = read_head(&file.place, file.bytes).await.ok().map(|it| it.begin);
+                    timeline.begin =
+                        read_head(&file.path, file.bytes).await.ok().map(|it| it.begin);
                 });
             }
         }
         stream::iter(reads).buffer_unordered(REQUESTS_MAX).count().await;
     }
 
-    /// Tells each line which unrelated or later clusters had a database `name` that the place lacks.
+    /// Tells each timeline which unrelated or later clusters had a database `name` that the
+    /// destination lacks.
     fn add_namesakes(&mut self, name: &str) {
-        let mut without_lines: Vec<&Arc<Facts>> = self.facts.values().collect();
-        without_lines.retain(|facts| {
-            facts.databases.iter().any(|known| known.name == name)
-                && self.lines.iter().all(|line| line.cluster() != facts.cluster)
+        let mut without_timelines: Vec<&Arc<Manifest>> = self.manifests.values().collect();
+        without_timelines.retain(|manifest| {
+            manifest.databases.iter().any(|known| known.name == name)
+                && self.lines.iter().all(|timeline| timeline.cluster() != manifest.cluster)
         });
 
-        for line in &mut self.lines {
-            let is_no_ancestor = |facts: &&Arc<Facts>| {
-                let succession = self.successions.get(&facts.cluster);
-                !line.descends_from(&facts.cluster)
-                    && succession.is_none_or(|it| !it.clusters.contains(line.cluster()))
+        for timeline in &mut self.lines {
+            let is_no_ancestor = |manifest: &&Arc<Manifest>| {
+                let succession = self.successions.get(&manifest.cluster);
+                !timeline.descends_from(&manifest.cluster)
+                    && succession.is_none_or(|it| !it.clusters.contains(timeline.cluster()))
             };
-            line.namesakes =
-                without_lines.iter().copied().filter(is_no_ancestor).cloned().collect();
+            timeline.namesakes =
+                without_timelines.iter().copied().filter(is_no_ancestor).cloned().collect();
         }
     }
 
-    /// Gives each line of `cluster` the facts of its copy.
-    fn add_facts(&mut self, cluster: String, all: Vec<Arc<Facts>>) {
+    /// Gives each timeline of `cluster` the manifest of its copy.
+    fn add_manifest(&mut self, cluster: String, all: Vec<Arc<Manifest>>) {
         let Some(newest) = all.last() else { return };
         let has_fork = all.len() > 1;
-        for line in self.lines.iter_mut().filter(|it| it.cluster() == cluster) {
-            let owner = copies::owners(line, &all).pop().unwrap_or(newest);
-            line.facts = Some(owner.clone());
+        for timeline in self.lines.iter_mut().filter(|it| it.cluster() == cluster) {
+            let owner = copies::owners(timeline, &all).pop().unwrap_or(newest);
+            timeline.manifest = Some(owner.clone());
             if has_fork {
-                line.disputed_from = copies::first_disputed(line, &all);
+                timeline.disputed_from = copies::first_disputed(timeline, &all);
             }
         }
 
-        self.facts.insert(cluster.clone(), newest.clone());
+        self.manifests.insert(cluster.clone(), newest.clone());
         if has_fork {
             self.copies.insert(cluster, all);
         }
     }
 }
 
-async fn read_lines(
+async fn read_timelines(
     directory: Place,
     database: Option<&str>,
     view: Option<View<'_>>,
-) -> Result<Vec<Line>> {
+) -> Result<Vec<Timeline>> {
     let mut listed = Directory::list_names(directory).await?;
     if let Some((copy, all)) = view {
         listed.retain_runs(|run| !copies::is_foreign(run, copy, all));
@@ -223,14 +232,14 @@ async fn read_lines(
     if database.is_some_and(|name| !listed.has_name(name)) {
         return Ok(Vec::new());
     }
-    listed.find_lines().await?;
+    listed.find_timelines().await?;
 
-    let mut lines = listed.lines();
-    for line in &mut lines {
+    let mut timelines = listed.timelines();
+    for timeline in &mut timelines {
         // If this file is damaged, the restore that needs it says so.
-        if let Some(tip) = line.tip.clone() {
-            line.end = read_head(&tip.place, tip.bytes).await.ok().map(|head| head.end);
+        if let Some(tip) = timeline.tip.clone() {
+            timeline.end = read_head(&tip.path, tip.bytes).await.ok().map(|head| head.end);
         }
     }
-    Ok(lines)
+    Ok(timelines)
 }

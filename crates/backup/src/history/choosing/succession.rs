@@ -5,8 +5,8 @@
 //! database since. Of several such clusters, only one may have commits of its own: it succeeds the
 //! others too. Anything else needs the operator's choice.
 //!
-//! *Invariant*: a successor has its own ids and versions. So a restore takes the lines of one of
-//! the two clusters, and never joins them.
+//! *Invariant*: a successor has its own ids and versions. So a restore takes the timelines of one
+//! of the two clusters, and never joins them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use quire_base::DatabaseName;
 use super::as_of::AsOf;
 use super::survey::Survey;
 use crate::format::Predecessor;
-use crate::history::facts::{Facts, Known, Origin};
-use crate::history::line::{Line, Succession};
+use crate::history::manifest::{Known, Manifest, Origin};
+use crate::history::timeline::{Succession, Timeline};
 
-/// What a place knows of one cluster.
+/// What a destination knows of one cluster.
 pub struct Claim<'a> {
     pub cluster: &'a str,
     pub name: Option<&'a str>,
@@ -67,36 +67,43 @@ fn is_system(database: &str) -> bool {
 
 impl Survey {
     /// Returns the sum of the versions of the databases that `cluster` archives here. The manifest
-    /// tells those whose lines this survey has not read.
+    /// tells those whose timelines this survey has not read.
     fn commits_of(&self, cluster: &str) -> u64 {
-        let Some(facts) = self.facts_of(cluster) else { return 0 };
-        let mut versions = facts.archived.clone();
-        for line in self.lines_in(cluster) {
-            versions.entry(line.id()).and_modify(|it| *it = line.last_version().max(*it));
+        let Some(manifest) = self.manifest_of(cluster) else { return 0 };
+        let mut versions = manifest.archived.clone();
+        for timeline in self.timelines_in(cluster) {
+            versions.entry(timeline.id()).and_modify(|it| *it = timeline.last_version().max(*it));
         }
-        let living = facts.databases.iter().filter(|it| it.until_ms.is_none());
+        let living = manifest.databases.iter().filter(|it| it.until_ms.is_none());
         living.filter(|it| !is_system(&it.name)).filter_map(|it| versions.get(&it.id)).sum()
     }
 
     fn latest_ms_of(&self, cluster: &str) -> u64 {
-        let listed_ms = self.facts_of(cluster).map(|it| it.written_ms);
-        self.lines_in(cluster).into_iter().map(Line::latest_ms).chain(listed_ms).max().unwrap_or(0)
+        let listed_ms = self.manifest_of(cluster).map(|it| it.written_ms);
+        self.timelines_in(cluster)
+            .into_iter()
+            .map(Timeline::latest_ms)
+            .chain(listed_ms)
+            .max()
+            .unwrap_or(0)
     }
 
     /// True if a database was written or dropped since the restore. The node's own database does
     /// not count, because a mere start of the old machine writes to it.
     fn has_gone_on(&self, predecessor: &Predecessor) -> bool {
         let Predecessor { cluster, commits, latest_ms, .. } = predecessor;
-        let lines = self.lines_in(cluster).into_iter().filter(|it| !is_system(it.database()));
-        let known = self.facts_of(cluster).into_iter().flat_map(|it| &it.databases);
-        let mut times = lines.map(Line::latest_ms).chain(known.filter_map(|it| it.until_ms));
+        let timelines =
+            self.timelines_in(cluster).into_iter().filter(|it| !is_system(it.database()));
+        let known = self.manifest_of(cluster).into_iter().flat_map(|it| &it.databases);
+        let mut times =
+            timelines.map(Timeline::latest_ms).chain(known.filter_map(|it| it.until_ms));
         self.commits_of(cluster) > *commits || times.any(|ms| ms > *latest_ms)
     }
 
     /// Returns what a cluster must record when it is restored from `cluster`. That restore has also
     /// settled what becomes of the clusters that `cluster` was recovered from.
     pub fn predecessors(&self, cluster: &str) -> Vec<Predecessor> {
-        let ancestors = self.facts_of(cluster).into_iter().flat_map(|it| &it.recovered_from);
+        let ancestors = self.manifest_of(cluster).into_iter().flat_map(|it| &it.recovered_from);
         let all = ancestors.map(|it| it.cluster.as_str()).chain([cluster]);
         let note = |cluster: &str| Predecessor {
             cluster: cluster.to_owned(),
@@ -110,7 +117,7 @@ impl Survey {
     /// Returns the archived databases that a partial restore has not brought into `cluster`, unless
     /// an operator has restored or dropped them since. Each comes with the predecessor that had it.
     pub fn left_behind(&self, cluster: &str) -> Vec<(&str, &str)> {
-        let Some(own) = self.facts_of(cluster) else { return Vec::new() };
+        let Some(own) = self.manifest_of(cluster) else { return Vec::new() };
         // Any client can create an empty database of that name. A restore from its own archive only
         // continues that one.
         let lineage =
@@ -125,51 +132,52 @@ impl Survey {
         let partial = own.restored_from.iter().filter(|it| it.is_partial);
 
         let mut left = Vec::new();
-        for facts in partial.filter_map(|it| self.facts_of(&it.cluster)) {
-            for known in facts.archived.keys().filter_map(|id| facts.database(*id)) {
+        for manifest in partial.filter_map(|it| self.manifest_of(&it.cluster)) {
+            for known in manifest.archived.keys().filter_map(|id| manifest.database(*id)) {
                 if known.until_ms.is_none() && !is_system(&known.name) && !has_had(&known.name) {
-                    left.push((known.name.as_str(), facts.cluster.as_str()));
+                    left.push((known.name.as_str(), manifest.cluster.as_str()));
                 }
             }
         }
         left
     }
 
-    /// False only if the place shows that no client has changed what the restore has brought.
-    fn is_written(&self, facts: &Facts) -> bool {
-        let lines = self.lines_in(&facts.cluster);
+    /// False only if the destination shows that no client has changed what the restore has brought.
+    fn is_written(&self, manifest: &Manifest) -> bool {
+        let timelines = self.timelines_in(&manifest.cluster);
         let is_changed = |known: &Known| {
-            let first = lines.iter().find(|it| it.id() == known.id).map(|it| it.first_version());
-            let last = lines.iter().rfind(|it| it.id() == known.id).map(|it| it.last_version());
-            let version = last.max(facts.archived.get(&known.id).copied());
+            let first =
+                timelines.iter().find(|it| it.id() == known.id).map(|it| it.first_version());
+            let last = timelines.iter().rfind(|it| it.id() == known.id).map(|it| it.last_version());
+            let version = last.max(manifest.archived.get(&known.id).copied());
             let is_as_restored =
                 known.origin == Some(Origin::Imported) && version <= first.max(Some(1));
             let has_no_commit = known.is_empty || known.is_unwritten || version == Some(0);
             !is_system(&known.name) && !is_as_restored && !has_no_commit
         };
-        facts.databases.iter().any(is_changed)
+        manifest.databases.iter().any(is_changed)
     }
 
     /// Returns the last cluster that has gone on from `cluster`, which may be itself.
     pub fn last_heir<'a>(&'a self, cluster: &'a str) -> &'a str {
-        let follows = |earlier: &str, later: &Facts| {
+        let follows = |earlier: &str, later: &Manifest| {
             later.descends_from(earlier) || self.succeeded_ms(earlier, &later.cluster).is_some()
         };
-        let heirs = self.facts.values().filter(|it| follows(cluster, it));
+        let heirs = self.manifests.values().filter(|it| follows(cluster, it));
         let mut last =
-            heirs.filter(|it| !self.facts.values().any(|next| follows(&it.cluster, next)));
+            heirs.filter(|it| !self.manifests.values().any(|next| follows(&it.cluster, next)));
         last.next().map_or(cluster, |it| &it.cluster)
     }
 
     pub(super) fn add_successions(&mut self) {
         let mut claims = Vec::new();
-        for facts in self.facts.values() {
-            let name = facts.name.as_deref();
+        for manifest in self.manifests.values() {
+            let name = manifest.name.as_deref();
             claims.push(Claim {
-                cluster: &facts.cluster,
+                cluster: &manifest.cluster,
                 name,
-                restored_from: &facts.restored_from,
-                is_written: self.is_written(facts),
+                restored_from: &manifest.restored_from,
+                is_written: self.is_written(manifest),
             });
         }
         let direct = successors(&claims, |it| self.has_gone_on(it));
@@ -180,7 +188,7 @@ impl Survey {
             let mut pending = vec![*successor];
             while let Some(cluster) = pending.pop() {
                 if cluster != *predecessor && clusters.insert(cluster.to_owned()) {
-                    let recovered = self.facts.values().filter(|it| it.descends_from(cluster));
+                    let recovered = self.manifests.values().filter(|it| it.descends_from(cluster));
                     pending.extend(recovered.map(|it| it.cluster.as_str()));
                     pending.extend(direct.get(cluster).map(|(next, _)| *next));
                 }
@@ -189,8 +197,8 @@ impl Survey {
             successions.insert((*predecessor).to_owned(), Arc::new(succession));
         }
 
-        for line in &mut self.lines {
-            line.succession = successions.get(line.cluster()).cloned();
+        for timeline in &mut self.lines {
+            timeline.succession = successions.get(timeline.cluster()).cloned();
         }
         self.successions = successions;
     }
@@ -203,14 +211,14 @@ impl Survey {
 
     /// True when one of the two clusters has succeeded the other, and `as_of` means `other`.
     pub(super) fn yields_to(&self, cluster: &str, other: &str, as_of: AsOf) -> bool {
-        let lines = || self.lines_in(cluster).into_iter();
+        let timelines = || self.timelines_in(cluster).into_iter();
         match (as_of, self.succeeded_ms(cluster, other), self.succeeded_ms(other, cluster)) {
             (AsOf::Latest, Some(_), _) => true,
             (AsOf::Time(ms), Some(since_ms), _) => {
-                since_ms <= ms && lines().all(|it| it.latest_ms() <= ms)
+                since_ms <= ms && timelines().all(|it| it.latest_ms() <= ms)
             }
             (AsOf::Time(ms), _, Some(since_ms)) => {
-                ms < since_ms && lines().all(|it| ms < it.first_ms())
+                ms < since_ms && timelines().all(|it| ms < it.first_ms())
             }
             _ => false,
         }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::history::line::Line;
+use crate::history::timeline::Timeline;
 
 /// Limit of the items that an error lists.
 const LISTED_MAX: usize = 8;
@@ -24,8 +24,8 @@ pub struct Alternative {
 }
 
 impl Alternative {
-    pub(super) fn of_line(line: &Line) -> Alternative {
-        Alternative { flags: format!("--line {}", line.name), description: line.describe() }
+    pub(super) fn of_timeline(timeline: &Timeline) -> Alternative {
+        Alternative { flags: format!("--line {}", timeline.name), description: timeline.describe() }
     }
 
     pub fn of_cluster(cluster: &str, description: String) -> Alternative {

@@ -51,9 +51,9 @@ impl Object {
     /// True when `after` looks like this table after an ALTER TABLE. A table that is dropped and
     /// created in one commit may get the same row and root page, but then that page is emptied.
     fn lives_on_in(&self, after: &Object, changed: &BTreeSet<PageNo>) -> bool {
-        let is_same_place = (self.rowid, self.root) == (after.rowid, after.root);
+        let has_same_position = (self.rowid, self.root) == (after.rowid, after.root);
         let has_kept_rows = after.has_rows || !changed.contains(&self.root);
-        self.is_table() && after.is_table() && is_same_place && has_kept_rows
+        self.is_table() && after.is_table() && has_same_position && has_kept_rows
     }
 
     /// Returns the ALTER TABLE that changes one column, if that explains `after`.
@@ -151,7 +151,7 @@ impl Schema {
         objects
     }
 
-    fn equals_but_for_places(&self, other: &Schema) -> bool {
+    fn equals_but_for_positions(&self, other: &Schema) -> bool {
         let is_equal = |(a, b): (&Object, &Object)| a.sql == b.sql && a.has_rows == b.has_rows;
         self.0.len() == other.0.len() && self.0.values().zip(other.0.values()).all(is_equal)
     }
@@ -182,7 +182,7 @@ impl Schema {
         // SQLite rewrites the indexes, views and triggers of what is renamed.
         let has_renamed = alterations.iter().any(|it| it.contains(" RENAME "));
         // Only VACUUM moves an object to another row. Otherwise it was dropped and created again.
-        let may_be_vacuum = self.equals_but_for_places(after);
+        let may_be_vacuum = self.equals_but_for_positions(after);
         let is_explained = |object: &Object, other: Option<&Object>| {
             let stayed = other.filter(|it| it.rowid == object.rowid || may_be_vacuum);
             altered_rowids.contains(&object.rowid)

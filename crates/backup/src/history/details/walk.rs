@@ -15,10 +15,10 @@ use quire_store::pages::PageNo;
 use super::schema::{self, Schema};
 use super::{REPLAYED_BYTES_MAX, add_pages, connect, database_bytes, file_bytes, tables_with};
 use crate::encryption::Identities;
-use crate::history::line::{Line, Piece};
 use crate::history::rebuild::{Rebuilt, rebuild};
 use crate::history::segment::{self, Record};
 use crate::history::summary::spans;
+use crate::history::timeline::{Piece, Timeline};
 
 /// Each step reads the whole database, so a walk through a large one has fewer steps.
 const WALKED_BYTES_MAX: u64 = 64 << 20;
@@ -37,14 +37,14 @@ pub struct Step {
 }
 
 /// Returns the last version of the first segment that reaches the time `ms`.
-pub fn version_near(lines: &[Line], ms: u64) -> Option<u64> {
-    let segments = lines.iter().flat_map(Line::segments);
+pub fn version_near(timelines: &[Timeline], ms: u64) -> Option<u64> {
+    let segments = timelines.iter().flat_map(Timeline::segments);
     segments.filter(|it| it.file.name.latest_ms >= ms).map(|it| it.to).min()
 }
 
 /// The commits after the version `from`, up to the version `to`.
 pub struct Walk<'a> {
-    line: &'a Line,
+    timeline: &'a Timeline,
     from: u64,
     to: u64,
     /// The version of the backup that the replay begins with.
@@ -55,26 +55,26 @@ pub struct Walk<'a> {
 
 impl<'a> Walk<'a> {
     /// Returns the newest commit up to the version `until` that a walk can show.
-    pub fn newest(lines: &[Line], until: u64) -> Option<u64> {
-        let all = lines.iter().flat_map(spans);
+    pub fn newest(timelines: &[Timeline], until: u64) -> Option<u64> {
+        let all = timelines.iter().flat_map(spans);
         let ends = all.map(|span| (span.first_version, span.last_version.min(until)));
         ends.filter(|(first, last)| first < last).map(|(_, last)| last).max()
     }
 
     /// Plans a walk of at most `steps_max` commits, which ends with the version `to`.
-    pub async fn plan(lines: &'a [Line], to: u64, steps_max: u64) -> Result<Walk<'a>> {
+    pub async fn plan(timelines: &'a [Timeline], to: u64, steps_max: u64) -> Result<Walk<'a>> {
         ensure!(
-            lines.iter().all(|line| !line.is_forked),
+            timelines.iter().all(|timeline| !timeline.is_forked),
             "the archive has several histories of this database, which `quire history` lists"
         );
-        let mut starts = lines.iter().filter_map(|line| {
-            let backup = line.backups().rev().find(|backup| backup.to < to)?;
-            let (segments, reached) = line.chain(backup.to, to);
-            (reached == to).then_some((line, backup, segments))
+        let mut starts = timelines.iter().filter_map(|timeline| {
+            let backup = timeline.backups().rev().find(|backup| backup.to < to)?;
+            let (segments, reached) = timeline.chain(backup.to, to);
+            (reached == to).then_some((timeline, backup, segments))
         });
         let missing = || format!("the archive lacks version {to}, or the one before it");
-        let (line, backup, segments) = starts.next().with_context(missing)?;
-        ensure!(starts.next().is_none(), "several lines of the archive have a version {to}");
+        let (timeline, backup, segments) = starts.next().with_context(missing)?;
+        ensure!(starts.next().is_none(), "several timelines of the archive have a version {to}");
 
         ensure!(
             segments.iter().chain([&backup]).all(|piece| !piece.file.name.is_encrypted),
@@ -89,7 +89,7 @@ impl<'a> Walk<'a> {
 
         let steps = (WALKED_BYTES_MAX / bytes.max(1)).min(steps_max).max(1);
         Ok(Walk {
-            line,
+            timeline,
             from: to.saturating_sub(steps).max(backup.to),
             to,
             earliest: backup.to,
@@ -117,19 +117,19 @@ impl<'a> Walk<'a> {
         visit: &mut dyn FnMut(Step) -> Result<()>,
     ) -> Result<()> {
         let keys = Identities::default();
-        let mut rebuilt = rebuild(self.line, self.from, &keys, directory).await?;
+        let mut rebuilt = rebuild(self.timeline, self.from, &keys, directory).await?;
         let earlier = tempfile::Builder::new().prefix(".quire-").tempfile_in(directory)?;
         std::fs::copy(rebuilt.file.path(), earlier.path())?;
 
         let mut pages = BTreeSet::new();
         let mut watched = self.table.map(|name| Watched::at(&mut rebuilt, name)).transpose()?;
-        let (segments, _) = self.line.chain(self.from, self.to);
+        let (segments, _) = self.timeline.chain(self.from, self.to);
         for Piece { file, to } in segments {
             let mut each = |_: &segment::Head, record: Record<'_>| {
                 if !(rebuilt.version..self.to.min(*to)).contains(&record.header.base_version) {
                     return Ok(());
                 }
-                rebuilt.apply(&record, &file.place)?;
+                rebuilt.apply(&record, &file.path)?;
                 add_pages(&mut pages, &record)?;
                 if record.is_last {
                     let touched = watched.as_mut().map(|it| it.follow(&mut rebuilt, &pages));
@@ -141,7 +141,7 @@ impl<'a> Walk<'a> {
                 }
                 Ok(())
             };
-            segment::read(&file.place, file.bytes, &keys, &mut each).await?;
+            segment::read(&file.path, file.bytes, &keys, &mut each).await?;
         }
 
         // The caller may write these rows back, so the pages must have the leader's digest.

@@ -27,25 +27,21 @@ use crate::data::sets::{self, Round};
 use crate::piped::{self, Spool};
 use crate::process::{note, progress_bar, say};
 
-/// Failed databases after which `--all` gives up. The cluster or the place is then likely at fault.
+/// Failed databases after which `--all` gives up. The cluster or the destination is likely down.
 const FAILURES_MAX: usize = 3;
 
 /// `database` is a name or a set, or `None` for all.
-pub(super) async fn run(
-    args: &BackupArgs,
-    database: Option<&str>,
-    destination: &str,
-) -> Result<()> {
+pub(super) async fn run(args: &BackupArgs, database: Option<&str>, text: &str) -> Result<()> {
     ensure!(
-        !destination.ends_with(".db"),
-        "a backup is compressed: name it {destination}.zst, or use `quire dump`"
+        !text.ends_with(".db"),
+        "a backup is compressed: name it {text}.zst, or use `quire dump`"
     );
     let set = DatabaseSet::parse(database.unwrap_or_default())?;
-    let spool = (destination == piped::NAME).then(Spool::for_output).transpose()?;
-    let place = Place::parse(spool.as_ref().map_or(destination, |spool| &spool.path)).await?;
-    let is_file = spool.is_some() || names_file(destination);
+    let spool = (text == piped::NAME).then(Spool::for_output).transpose()?;
+    let destination = Place::parse(spool.as_ref().map_or(text, |spool| &spool.path)).await?;
+    let is_file = spool.is_some() || names_file(text);
     let mut to = Recipients::parse(&args.encrypt_to)?;
-    let is_encrypted = destination.ends_with(encryption::SUFFIX);
+    let is_encrypted = text.ends_with(encryption::SUFFIX);
     if is_file {
         ensure!(
             spool.is_some() || is_encrypted || to.is_empty(),
@@ -57,7 +53,7 @@ pub(super) async fn run(
             set.is_none() && !args.skip_unchanged,
             "a set and --skip-unchanged need a directory, not a file"
         );
-        ensure!(place.size().await?.is_none(), "{place} exists: name another file");
+        ensure!(destination.size().await?.is_none(), "{destination} exists: name another file");
     }
 
     let mut client = args.cluster.client()?;
@@ -75,7 +71,9 @@ pub(super) async fn run(
         to = match cluster_keys(&client, args.at.as_deref()).await {
             Ok(keys) => keys,
             // A node of libdqlite has no keys, and cannot be asked for them.
-            Err(_) if !is_file && !has_encrypted(&place, &names).await? => Recipients::default(),
+            Err(_) if !is_file && !has_encrypted(&destination, &names).await? => {
+                Recipients::default()
+            }
             Err(error) => {
                 return Err(error.context("cannot read the cluster's keys: give --encrypt-to"));
             }
@@ -98,7 +96,7 @@ pub(super) async fn run(
     let copier = Copier {
         args,
         client,
-        place,
+        destination,
         is_file,
         spool,
         to,
@@ -128,9 +126,9 @@ async fn cluster_keys(client: &Client, at: Option<&str>) -> Result<Recipients> {
 }
 
 /// True when the last backup of one of these databases is encrypted.
-async fn has_encrypted(place: &Place, names: &[String]) -> Result<bool> {
+async fn has_encrypted(destination: &Place, names: &[String]) -> Result<bool> {
     for name in names {
-        let backups = listing::backups(place, &DatabaseName::new(name)?).await?;
+        let backups = listing::backups(destination, &DatabaseName::new(name)?).await?;
         if backups.last().is_some_and(|it| it.file.to_string().ends_with(encryption::SUFFIX)) {
             return Ok(true);
         }
@@ -194,9 +192,9 @@ enum Outcome {
 struct Copier<'a> {
     args: &'a BackupArgs,
     client: Client,
-    place: Place,
+    destination: Place,
     is_file: bool,
-    /// Has `place`, if the backup goes to standard output.
+    /// Has `destination`, if the backup goes to standard output.
     spool: Option<Spool>,
     to: Recipients,
     /// The cluster's name, once it is known.
@@ -221,11 +219,11 @@ fn explain_for(name: &str, error: DriverError) -> anyhow::Error {
 impl Copier<'_> {
     /// Also returns which database had the name.
     async fn back_up(&self, name: &str) -> Result<(DatabaseId, Outcome)> {
-        let Copier { args, client, place, is_file, to, .. } = self;
-        // The node ends a copy that is not read. So the place is read before the copy begins.
+        let Copier { args, client, destination, is_file, to, .. } = self;
+        // The node ends a copy that is not read. So the destination is read before the copy begins.
         let mut earlier = Vec::new();
         if args.keep.is_some() || args.skip_unchanged {
-            earlier = listing::survey(place, &DatabaseName::new(name)?).await?;
+            earlier = listing::survey(destination, &DatabaseName::new(name)?).await?;
         }
         if args.skip_unchanged
             && let Some(id) = self.id_if_unchanged(name, &earlier).await?
@@ -263,9 +261,12 @@ impl Copier<'_> {
                 Ok(piece.map(|piece| (piece, (dump, progress))))
             });
         let (file, bytes) = if *is_file {
-            (place.clone(), backup::write_to(place, &header, Box::pin(pieces), to).await?)
+            (
+                destination.clone(),
+                backup::write_to(destination, &header, Box::pin(pieces), to).await?,
+            )
         } else {
-            listing::add_after(place, &earlier, &mut header, Box::pin(pieces), to).await?
+            listing::add_after(destination, &earlier, &mut header, Box::pin(pieces), to).await?
         };
         drop(progress);
 
@@ -317,7 +318,7 @@ impl Copier<'_> {
             list.archived_to
                 .extend(archived.filter(|it| set.contains(&it.database)).map(|it| it.destination));
         }
-        list.write(&self.place).await
+        list.write(&self.destination).await
     }
 
     /// Returns the database's id if the newest of `earlier` can stand for a new backup.

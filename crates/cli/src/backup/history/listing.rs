@@ -11,11 +11,11 @@ use crate::api::answers::Archives;
 use crate::output::table::{Mode, Output};
 use crate::scratch;
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, Line, Notable, REPLAYED_BYTES_MAX, Report, Span, show_time};
+use quire_backup::history::{self, Notable, REPLAYED_BYTES_MAX, Report, Span, Timeline, show_time};
 use quire_base::DatabaseName;
 use quire_client::Value;
 
-use super::past::lines_at;
+use super::past::timelines_at;
 use crate::api::{Api, Unanswered};
 use crate::backup::keys::IdentityArgs;
 use crate::data::database::ClusterArgs;
@@ -38,7 +38,7 @@ pub struct HistoryArgs {
     database: DatabaseName,
     /// Directory or s3://bucket/prefix of the archive; with it, no cluster is needed
     #[arg(value_name = "DESTINATION")]
-    place: Option<String>,
+    destination: Option<String>,
 }
 
 pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
@@ -52,15 +52,15 @@ pub(crate) async fn history(args: &HistoryArgs) -> Result<()> {
 }
 
 async fn read(args: &HistoryArgs) -> Result<Report> {
-    let HistoryArgs { cluster, full, identity, database, place, .. } = args;
+    let HistoryArgs { cluster, full, identity, database, destination, .. } = args;
     let keys = identity.read()?;
     let bytes_max = if *full { u64::MAX } else { REPLAYED_BYTES_MAX };
 
-    if let Some(place) = place {
-        let lines = lines_at(place, database).await?;
-        ensure!(!lines.is_empty(), "{place} has no archive of {database}");
-        let mut report = history::report(&lines).await?;
-        add_details(&mut report, &lines, &keys, bytes_max).await;
+    if let Some(destination) = destination {
+        let timelines = timelines_at(destination, database).await?;
+        ensure!(!timelines.is_empty(), "{destination} has no archive of {database}");
+        let mut report = history::report(&timelines).await?;
+        add_details(&mut report, &timelines, &keys, bytes_max).await;
         return Ok(report);
     }
 
@@ -78,7 +78,7 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
         }
         flushed => flushed,
     };
-    super::past::note_other_clusters(&api, database).await;
+    super::past::print_other_clusters(&api, database).await;
     // The leader never gets a private key, and must not spend long on a replay.
     let replays_here = *full || !keys.is_empty();
     let option = if replays_here { "" } else { "?details" };
@@ -88,28 +88,33 @@ async fn read(args: &HistoryArgs) -> Result<Report> {
         report.note(format!("the newest commits may be missing: {error}"));
     }
     if replays_here {
-        match read_lines(&api, database).await {
-            Ok(lines) => add_details(&mut report, &lines, &keys, bytes_max).await,
+        match read_timelines(&api, database).await {
+            Ok(timelines) => add_details(&mut report, &timelines, &keys, bytes_max).await,
             Err(error) => report.note(format!("SQL and tables are not shown: {error:#}")),
         }
     }
     Ok(report)
 }
 
-async fn add_details(report: &mut Report, lines: &[Line], keys: &Identities, bytes_max: u64) {
-    history::add_details(report, lines, keys, &scratch::directory(), bytes_max).await;
+async fn add_details(
+    report: &mut Report,
+    timelines: &[Timeline],
+    keys: &Identities,
+    bytes_max: u64,
+) {
+    history::add_details(report, timelines, keys, &scratch::directory(), bytes_max).await;
 }
 
-/// Reads the lines of the database at the places where the cluster archives it.
-async fn read_lines(api: &Api, database: &DatabaseName) -> Result<Vec<Line>> {
+/// Reads the timelines of the database at the destinations where the cluster archives it.
+async fn read_timelines(api: &Api, database: &DatabaseName) -> Result<Vec<Timeline>> {
     let listed = Archives::get(api, Some(database.as_str())).await?;
-    let mut lines = Vec::new();
-    for place in listed.places_of(database.as_str()) {
-        let found = lines_at(place, database).await?;
-        ensure!(!found.is_empty(), "this machine does not see the archive at {place}");
-        lines.extend(found);
+    let mut timelines = Vec::new();
+    for destination in listed.destinations_of(database.as_str()) {
+        let found = timelines_at(destination, database).await?;
+        ensure!(!found.is_empty(), "this machine does not see the archive at {destination}");
+        timelines.extend(found);
     }
-    Ok(lines)
+    Ok(timelines)
 }
 
 /// Writes a time with the offset of `zone`, in a form that `--as-of` reads.
@@ -125,7 +130,7 @@ fn show_in(zone: &TimeZone, ms: u64) -> String {
 fn show(report: &Report, mode: Mode) -> Result<()> {
     let is_for_people = mode.is_for_people();
     if !is_for_people {
-        super::time::note_utc();
+        super::time::print_utc_hint();
     }
     let zone = if is_for_people { TimeZone::system() } else { TimeZone::UTC };
     let time = |ms: u64| Value::from(show_in(&zone, ms));
@@ -143,12 +148,12 @@ fn show(report: &Report, mode: Mode) -> Result<()> {
             number(it.last_version),
             time(it.last_ms),
             end.into(),
-            it.line.clone().into(),
+            it.timeline.clone().into(),
         ]
     };
-    // Versions begin again in each line, so a commit needs its line if there are several.
-    let has_lines = report.spans.windows(2).any(|two| two[0].line != two[1].line);
-    let width = if has_lines || !is_for_people { 7 } else { 6 };
+    // Versions begin again in each timeline, so a commit needs its timeline if there are several.
+    let has_timelines = report.spans.windows(2).any(|two| two[0].timeline != two[1].timeline);
+    let width = if has_timelines || !is_for_people { 7 } else { 6 };
     let commit_row = |it: &Notable| {
         let changes = if it.commit.changes_schema { "schema" } else { "rows" };
         let mut row = vec![
@@ -158,7 +163,7 @@ fn show(report: &Report, mode: Mode) -> Result<()> {
             changes.into(),
             text(it.tables.as_ref().map(|tables| tables.join(", "))),
             text(it.sql.clone()),
-            it.line.clone().into(),
+            it.timeline.clone().into(),
         ];
         row.truncate(width);
         row

@@ -1,8 +1,8 @@
 //! Makes a file of a past version, for `quire restore --as-of` and `quire sql --as-of`. The cluster
 //! only says where its archive is, and brings that up to date.
 //!
-//! *Invariant*: a version that the archive has can be read without a write to its place. Each line
-//! that a command passes over is named.
+//! *Invariant*: a version that the archive has can be read without a write to its destination. Each
+//! timeline that a command passes over is named.
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use quire_backup::destination::find_same;
 use quire_backup::encryption::Identities;
 use quire_backup::erasures::SavedState;
 use quire_backup::history::show_time;
-use quire_backup::history::{self, AsOf, Choice, Line, Rebuilt, Survey, Unclear, Wanted};
+use quire_backup::history::{self, AsOf, Choice, Rebuilt, Survey, Timeline, Unclear, Wanted};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_client::Value;
 
@@ -42,9 +42,9 @@ const LISTINGS_MAX: usize = 4;
 /// Longest wait for a cluster to complete an archive that may have the target already, and the
 /// pause between two polls of its state.
 const PATIENCE: Duration = Duration::from_secs(5);
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
-/// Lines that a command describes when it passes them over. The rest are counted.
+/// Timelines that a command describes when it passes them over. The rest are counted.
 const PASSED_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, Args)]
@@ -52,7 +52,7 @@ pub struct PastArgs {
     /// Use the archive at a version, a time ("2026-12-27 14:05", "10 minutes ago"), or "latest"
     #[arg(long, value_name = "TIME|VERSION", value_parser = parse_as_of)]
     pub as_of: Option<AsOf>,
-    /// With --as-of: use this line of `quire history`; with --all, it may be repeated
+    /// With --as-of: use this timeline of `quire history`; with --all, it may be repeated
     #[arg(long, requires = "as_of")]
     pub line: Vec<String>,
     #[command(flatten)]
@@ -63,20 +63,20 @@ async fn parse_all(texts: Vec<String>) -> Result<Vec<Place>> {
     stream::iter(&texts).then(|text| Place::parse(text)).try_collect().await
 }
 
-pub(super) async fn lines_at(place: &str, name: &DatabaseName) -> Result<Vec<Line>> {
-    let survey = Survey::read_one(&Place::parse(place).await?, name.as_str(), &[]).await?;
+pub(super) async fn timelines_at(destination: &str, name: &DatabaseName) -> Result<Vec<Timeline>> {
+    let survey = Survey::read_one(&Place::parse(destination).await?, name.as_str(), &[]).await?;
     Ok(survey.require_directories()?.lines)
 }
 
-/// The places of an archive.
+/// The destinations of an archive.
 struct Source {
-    places: Vec<Place>,
+    destinations: Vec<Place>,
     /// The databases that have the name in a running cluster. `None` if that cluster may have
     /// renamed one just now, and does not tell which.
     ids: Option<Vec<DatabaseId>>,
     /// The running cluster, if it archives the database.
     cluster: Option<String>,
-    /// True when that cluster has confirmed that its archive in these places is complete.
+    /// True when that cluster has confirmed that its archive at these destinations is complete.
     is_complete: bool,
     /// True when that cluster is known to have commits that its archive lacks.
     is_behind: bool,
@@ -112,37 +112,38 @@ impl State {
             if state.error.is_some() || tokio::time::Instant::now() >= deadline {
                 return Some(state);
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 }
 
 impl Source {
-    /// Has the cluster complete the archive. With `place`, no cluster need answer.
-    async fn find(api: &Api, database: &DatabaseName, place: Option<&str>) -> Result<Source> {
+    /// Has the cluster complete the archive. With `destination`, no cluster need answer.
+    async fn find(api: &Api, database: &DatabaseName, destination: Option<&str>) -> Result<Source> {
         let path = format!("/db/{database}/archive");
         let flushed = api.call_as(Method::POST, &path, serde_json::Value::Null).await;
         let mut ids = Vec::new();
-        let (texts, cluster, is_complete) = match (place, flushed) {
-            (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
-            (Some(place), Ok(Flushed { destinations, cluster, databases })) => {
+        let (texts, cluster, is_complete) = match (destination, flushed) {
+            (Some(destination), Err(_)) => (vec![destination.to_owned()], None, false),
+            (Some(destination), Ok(Flushed { destinations, cluster, databases })) => {
                 ids = databases;
-                let is_same =
-                    find_same(&super::absolute(place), destinations).await.last() == Some(&true);
-                (vec![place.to_owned()], Some(cluster), is_same)
+                let is_same = find_same(&super::absolute(destination), destinations).await.last()
+                    == Some(&true);
+                (vec![destination.to_owned()], Some(cluster), is_same)
             }
             (None, Ok(Flushed { destinations, cluster, databases })) => {
                 ids = databases;
                 (destinations, Some(cluster), true)
             }
             (None, Err(error)) if error.is::<Unanswered>() => {
-                let advice = "`quire restore` needs no answer if you give the directory or bucket of the archive";
+                let advice = "`quire restore` needs no answer if you give the directory or bucket \
+                    of the archive";
                 return Err(anyhow!("{error:#}. {advice}"));
             }
             (None, Err(error)) => return Err(error),
         };
-        let places = parse_all(texts).await?;
-        Ok(Source { places, ids: Some(ids), cluster, is_complete, is_behind: false })
+        let destinations = parse_all(texts).await?;
+        Ok(Source { destinations, ids: Some(ids), cluster, is_complete, is_behind: false })
     }
 
     /// Like [`Source::find`], but does not wait for an archive that cannot be written. Then it also
@@ -150,54 +151,57 @@ impl Source {
     async fn find_soon(
         api: &Api,
         database: &DatabaseName,
-        place: Option<&str>,
+        destination: Option<&str>,
     ) -> Result<(Source, Option<State>)> {
         let state = tokio::select! {
             biased;
-            found = Source::find(api, database, place) => match found {
+            found = Source::find(api, database, destination) => match found {
                 Ok(source) => return Ok((source, None)),
                 Err(error) => State::get(api, database).await.ok_or(error)?,
             },
             Some(state) = State::when_stuck(api, database) => state,
         };
 
-        let texts = place.map_or_else(|| state.destinations.clone(), |it| vec![it.to_owned()]);
-        let places = parse_all(texts).await?;
+        let texts =
+            destination.map_or_else(|| state.destinations.clone(), |it| vec![it.to_owned()]);
+        let destinations = parse_all(texts).await?;
         let cluster = api.get_as::<ClusterState>("/cluster").await?.cluster;
         let is_behind = !state.is_current;
-        let source = Source { places, ids: None, cluster, is_complete: false, is_behind };
+        let source = Source { destinations, ids: None, cluster, is_complete: false, is_behind };
         Ok((source, Some(state)))
     }
 
-    fn show_places(&self) -> String {
-        let places: Vec<String> = self.places.iter().map(Place::to_string).collect();
-        places.join(" or ")
+    fn show_destinations(&self) -> String {
+        let destinations: Vec<String> = self.destinations.iter().map(Place::to_string).collect();
+        destinations.join(" or ")
     }
 
-    async fn all_lines(&self, database: &DatabaseName) -> Result<Vec<Line>> {
-        let mut lines = Vec::new();
-        for place in &self.places {
+    async fn all_timelines(&self, database: &DatabaseName) -> Result<Vec<Timeline>> {
+        let mut timelines = Vec::new();
+        for destination in &self.destinations {
             let survey = match &self.ids {
-                Some(ids) => Survey::read_one(place, database.as_str(), ids).await?,
-                None => Survey::read(place, Some(database.as_str())).await?,
+                Some(ids) => Survey::read_one(destination, database.as_str(), ids).await?,
+                None => Survey::read(destination, Some(database.as_str())).await?,
             };
-            for error in survey.unread_facts.values() {
+            for error in survey.unread_manifests.values() {
                 note(format_args!("warning: a lost last file cannot be noticed: {error:#}"));
             }
-            lines.extend(survey.require_directories()?.lines);
+            timelines.extend(survey.require_directories()?.lines);
         }
-        ensure!(!lines.is_empty(), "{} has no archive of {database}", self.show_places());
-        Ok(lines)
+        ensure!(!timelines.is_empty(), "{} has no archive of {database}", self.show_destinations());
+        Ok(timelines)
     }
 
-    /// Returns the running cluster, if `lines` has any of its own.
-    fn own_in(&self, lines: &[Line]) -> Option<&str> {
-        self.cluster.as_deref().filter(|own| lines.iter().any(|line| line.cluster() == *own))
+    /// Returns the running cluster, if `timelines` has any of its own.
+    fn own_in(&self, timelines: &[Timeline]) -> Option<&str> {
+        self.cluster
+            .as_deref()
+            .filter(|own| timelines.iter().any(|timeline| timeline.cluster() == *own))
     }
 
     /// Fails if `choice` is the end of an archive that the running cluster is ahead of.
     fn check_end(&self, choice: &Choice<'_>) -> Result<()> {
-        let is_own = self.cluster.as_deref() == Some(choice.line.cluster());
+        let is_own = self.cluster.as_deref() == Some(choice.timeline.cluster());
         ensure!(
             !(self.is_behind && is_own && choice.is_open_end()),
             "the archive lacks the last commits of this cluster: for the last version that it has, \
@@ -213,8 +217,8 @@ pub(crate) async fn complete(api: &Api, database: &DatabaseName) -> bool {
     Source::find_soon(api, database, None).await.is_ok_and(|(_, stuck)| stuck.is_none())
 }
 
-/// Has the cluster complete the archives of `database`, and returns their places. There are none
-/// if it has no such archive, or only those of the databases `except`.
+/// Has the cluster complete the archives of `database`, and returns their destinations. There are
+/// none if it has no such archive, or only those of the databases `except`.
 pub(crate) async fn completed_places(
     api: &Api,
     database: &DatabaseName,
@@ -227,71 +231,72 @@ pub(crate) async fn completed_places(
         return Ok(Vec::new());
     }
     ensure!(!source.is_behind, "the archive lacks the last commits: see `quire archive status`");
-    Ok(source.places)
+    Ok(source.destinations)
 }
 
 /// Only a running cluster can tell that the newest file is missing.
-pub(crate) fn open_end(line: &Line) -> String {
+pub(crate) fn open_end(timeline: &Timeline) -> String {
     format!(
         "the archive of {} ends with version {} at {}. No running cluster has confirmed that, so \
          later commits may be missing",
-        line.database(),
-        line.last_version(),
-        show_time(line.end_ms())
+        timeline.database(),
+        timeline.last_version(),
+        show_time(timeline.end_ms())
     )
 }
 
-pub(crate) fn passed_over(line: &Line) -> String {
-    format!("passed over --line {}: {}", line.name, line.describe())
+pub(crate) fn passed_over(timeline: &Timeline) -> String {
+    format!("passed over --line {}: {}", timeline.name, timeline.describe())
 }
 
-/// Names the lines that a command does not use. `lines` has the newest last.
-fn name_passed<'a>(lines: impl Iterator<Item = &'a Line>) -> Vec<String> {
-    let lines: Vec<&Line> = lines.collect();
-    let (older, newest) = lines.split_at(lines.len().saturating_sub(PASSED_MAX));
+/// Names the timelines that a command does not use. `timelines` has the newest last.
+fn name_passed<'a>(timelines: impl Iterator<Item = &'a Timeline>) -> Vec<String> {
+    let timelines: Vec<&Timeline> = timelines.collect();
+    let (older, newest) = timelines.split_at(timelines.len().saturating_sub(PASSED_MAX));
     let count = older.len();
-    let more =
-        format!("passed over {count} more lines: see `quire history` with the directory or bucket");
+    let more = format!(
+        "passed over {count} more timelines: see `quire history` with the directory or bucket"
+    );
     (count > 0).then_some(more).into_iter().chain(newest.iter().map(|it| passed_over(it))).collect()
 }
 
-pub(super) fn note_passed<'a>(lines: impl Iterator<Item = &'a Line>) {
-    for text in name_passed(lines) {
+pub(super) fn print_passed_over<'a>(timelines: impl Iterator<Item = &'a Timeline>) {
+    for text in name_passed(timelines) {
         note(format_args!("note: {text}"));
     }
 }
 
-/// Returns no lines unless this machine can read the place soon. The command itself does not need
-/// the place, so it must not search for credentials or wait long for a mere note.
-async fn lines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Line> {
+/// Returns no timelines unless this machine can read the destination soon. The command itself does
+/// not need the destination, so it must not search for credentials or wait long for a mere note.
+async fn timelines_if_readable(destination: &str, database: &DatabaseName) -> Vec<Timeline> {
     if destination.starts_with("s3://") && std::env::var_os("AWS_ACCESS_KEY_ID").is_none() {
         return Vec::new();
     }
-    match tokio::time::timeout(PATIENCE, lines_at(destination, database)).await {
-        Ok(Ok(lines)) => lines,
+    match tokio::time::timeout(PATIENCE, timelines_at(destination, database)).await {
+        Ok(Ok(timelines)) => timelines,
         Ok(Err(_)) | Err(_) => Vec::new(),
     }
 }
 
-/// For `quire history` without a place, which shows only the lines of the running cluster: names
-/// those of other clusters, such as the one that it was recovered from.
-pub(crate) async fn note_other_clusters(api: &Api, database: &DatabaseName) {
+/// For `quire history` without a destination, which shows only the timelines of the running
+/// cluster: names those of other clusters, such as the one that it was recovered from.
+pub(crate) async fn print_other_clusters(api: &Api, database: &DatabaseName) {
     let Ok(own) = Identity::read(api).await else { return };
     let Some(state) = State::get(api, database).await else { return };
     for destination in &state.destinations {
-        let mut others = lines_if_readable(destination, database).await;
-        others.retain(|line| own.cluster != line.cluster());
-        note_passed(others.iter());
+        let mut others = timelines_if_readable(destination, database).await;
+        others.retain(|timeline| own.cluster != timeline.cluster());
+        print_passed_over(others.iter());
 
         let ancestor = own.recovered_from.last();
         let command = format!("`quire history {database} {}`", shell_word(destination));
         if let Some(ancestor) = ancestor {
             note(format_args!(
-                "note: this cluster was recovered from {ancestor}. {command} also shows the lines \
-                 from before, which may have writes that the recovery has lost"
+                "note: this cluster was recovered from {ancestor}. {command} also shows the \
+                 timelines from before, which may have writes that the recovery has lost"
             ));
         } else if !others.is_empty() {
-            note(format_args!("note: {command} shows the lines of all clusters"));
+            note(format_args!("note: {command} shows the timelines of all clusters"));
         }
     }
 }
@@ -305,30 +310,31 @@ pub(crate) fn list_readings(error: anyhow::Error) -> anyhow::Error {
     Unchanged(anyhow!(unclear.summary())).into()
 }
 
-/// Returns the flags for the end of the line before `line`, if `all` has one of its database.
+/// Returns the flags for the end of the timeline before this one, if `all` has one of its database.
 pub(crate) fn earlier_flags<'a>(
-    line: &Line,
-    all: impl Iterator<Item = &'a Line>,
+    timeline: &Timeline,
+    all: impl Iterator<Item = &'a Timeline>,
 ) -> Option<String> {
-    let before = all.take_while(|it| it.name != line.name);
-    let earlier =
-        before.filter(|it| it.cluster() == line.cluster() && it.id() == line.id()).last()?;
+    let before = all.take_while(|it| it.name != timeline.name);
+    let earlier = before
+        .filter(|it| it.cluster() == timeline.cluster() && it.id() == timeline.id())
+        .last()?;
     Some(format!("--line {} --as-of {}", earlier.name, earlier.last_version()))
 }
 
-/// Adds the result of [`earlier_flags`] to the error of a line that has lost its start.
+/// Adds the result of [`earlier_flags`] to the error of a timeline that has lost its start.
 pub(crate) fn offer_earlier(error: anyhow::Error, flags: Option<&str>) -> anyhow::Error {
     match flags.filter(|_| history::lacks_start(&error)) {
         Some(flags) => {
-            anyhow!("{error:#} in this line. For the one before, restore it alone with {flags}")
+            anyhow!("{error:#} in this timeline. For the one before, restore it alone with {flags}")
         }
         None => error,
     }
 }
 
 /// Says so if the database that comes back as `database` had another name at last.
-pub(crate) fn why_renamed(database: &str, line: &Line) -> Option<String> {
-    let last_name = line.database();
+pub(crate) fn why_renamed(database: &str, timeline: &Timeline) -> Option<String> {
+    let last_name = timeline.database();
     (last_name != database).then(|| {
         format!(
             "this {database} was renamed to {last_name}. Roles go by name, so those on {last_name} \
@@ -337,12 +343,12 @@ pub(crate) fn why_renamed(database: &str, line: &Line) -> Option<String> {
     })
 }
 
-/// The place may have lost all files of an earlier database of this name, which then is no choice.
-pub(crate) fn why_emptied(line: &Line) -> Option<String> {
-    let time = show_time(line.earlier_drop_ms()?);
+/// The destination may have lost all files of an earlier database of this name, so none is offered.
+pub(crate) fn why_emptied(timeline: &Timeline) -> Option<String> {
+    let time = show_time(timeline.earlier_drop_ms()?);
     Some(format!(
         "this {} began empty, after an earlier one was dropped at {time}",
-        line.database()
+        timeline.database()
     ))
 }
 
@@ -350,43 +356,44 @@ pub(crate) fn faults(rebuilt: &Rebuilt) -> impl Iterator<Item = String> {
     rebuilt.faults.iter().map(|fault| format!("{fault}; other files were used instead"))
 }
 
-/// Makes a temporary file in `directory`. Lists the line again if its leader has merged files.
+/// Makes a temporary file in `directory`. Lists the timeline again if its leader has merged files.
 pub(crate) async fn rebuild(
-    line: &Line,
+    timeline: &Timeline,
     version: u64,
     keys: &Identities,
     directory: &Path,
 ) -> Result<Rebuilt> {
-    let mut line = line.clone();
+    let mut timeline = timeline.clone();
     for _ in 1..LISTINGS_MAX {
-        match history::rebuild(&line, version, keys, directory).await {
-            Err(error) if history::is_outdated(&error) => line.list_again().await?,
+        match history::rebuild(&timeline, version, keys, directory).await {
+            Err(error) if history::is_outdated(&error) => timeline.list_again().await?,
             rebuilt => return rebuilt,
         }
     }
-    history::rebuild(&line, version, keys, directory).await
+    history::rebuild(&timeline, version, keys, directory).await
 }
 
 /// True when `own` has written or restored the database, and its name tells it from each other
-/// cluster in `lines` that it has not gone on from, as production from staging.
-fn is_named_apart(own: Option<&str>, lines: &[Line]) -> bool {
-    let is_restored = |own: &Line| lines.iter().any(|it| it.succeeded_ms(own.cluster()).is_some());
-    let mut own_lines = lines.iter().filter(|it| Some(it.cluster()) == own);
-    let filled = own_lines.find(|it| it.was_written() || is_restored(it));
+/// cluster in `timelines` that it has not gone on from, as production from staging.
+fn is_named_apart(own: Option<&str>, timelines: &[Timeline]) -> bool {
+    let is_restored =
+        |own: &Timeline| timelines.iter().any(|it| it.succeeded_ms(own.cluster()).is_some());
+    let mut own_timelines = timelines.iter().filter(|it| Some(it.cluster()) == own);
+    let filled = own_timelines.find(|it| it.was_written() || is_restored(it));
     let Some((own, name)) = filled.and_then(|it| Some((it, it.cluster_name()?))) else {
         return false;
     };
-    lines.iter().all(|line| {
-        line.cluster() == own.cluster()
-            || own.descends_from(line.cluster())
-            || line.succeeded_ms(own.cluster()).is_some()
-            || line.cluster_name().is_some_and(|other| other != name)
+    timelines.iter().all(|timeline| {
+        timeline.cluster() == own.cluster()
+            || own.descends_from(timeline.cluster())
+            || timeline.succeeded_ms(own.cluster()).is_some()
+            || timeline.cluster_name().is_some_and(|other| other != name)
     })
 }
 
 /// The version that a [`Request`] means.
 pub(crate) struct Chosen {
-    pub line: Line,
+    pub timeline: Timeline,
     pub version: u64,
     /// The result of [`earlier_flags`].
     pub earlier: Option<String>,
@@ -397,11 +404,11 @@ pub(crate) struct Chosen {
 /// A version of one database, as an operator has asked for it.
 pub(crate) struct Request<'a> {
     pub database: &'a DatabaseName,
-    pub place: Option<&'a str>,
+    pub destination: Option<&'a str>,
     pub as_of: AsOf,
     pub from_cluster: Option<&'a str>,
-    pub lines: &'a [String],
-    /// True when the running cluster's archive is meant, whatever else its place has.
+    pub timelines: &'a [String],
+    /// True when the running cluster's archive is meant, whatever else its destination has.
     pub is_own_meant: bool,
     /// True when `latest` may mean the end of an archive that was turned off.
     pub accepts_off: bool,
@@ -409,46 +416,49 @@ pub(crate) struct Request<'a> {
 }
 
 impl Request<'_> {
-    async fn select<'a>(&self, source: &Source, lines: &'a [Line]) -> Result<Choice<'a>> {
-        // A cluster without lines in a named place is there to get another cluster's data.
-        let own =
-            if self.place.is_some() { source.own_in(lines) } else { source.cluster.as_deref() };
-        let is_only_by_name = self.place.is_none() && is_named_apart(own, lines);
+    async fn select<'a>(&self, source: &Source, timelines: &'a [Timeline]) -> Result<Choice<'a>> {
+        // A cluster without timelines at a named destination is to get another cluster's data.
+        let own = if self.destination.is_some() {
+            source.own_in(timelines)
+        } else {
+            source.cluster.as_deref()
+        };
+        let is_only_by_name = self.destination.is_none() && is_named_apart(own, timelines);
         let wanted = Wanted {
             database: self.database.as_str(),
             as_of: self.as_of,
             from_cluster: self.from_cluster,
-            lines: self.lines,
+            timelines: self.timelines,
             own,
             is_own_meant: self.is_own_meant || is_only_by_name,
             accepts_off: self.accepts_off,
         };
-        history::select(lines, &wanted, self.keys).await
+        history::select(timelines, &wanted, self.keys).await
     }
 
     /// Finds the archive. It waits for the cluster to complete it only if the target needs that.
     async fn find_source(&self, api: &Api) -> Result<Source> {
-        let (source, stuck) = Source::find_soon(api, self.database, self.place).await?;
+        let (source, stuck) = Source::find_soon(api, self.database, self.destination).await?;
         let Some(state) = stuck else { return Ok(source) };
 
         let lacks_target = if self.as_of == AsOf::Latest && !state.is_current {
             Some(anyhow!("the archive lacks the last commits: name a version of `quire history`"))
         } else {
             let chosen = async {
-                let lines = source.all_lines(self.database).await?;
-                self.select(&source, &lines).await.map(drop)
+                let timelines = source.all_timelines(self.database).await?;
+                self.select(&source, &timelines).await.map(drop)
             };
             chosen.await.err().filter(|error| !error.is::<Unclear>())
         };
         let Some(lack) = lacks_target else {
-            let why = state.error.as_deref().unwrap_or("its place is slow");
+            let why = state.error.as_deref().unwrap_or("its destination is slow");
             note(format_args!("warning: the archive cannot be brought up to date: {why}"));
             return Ok(source);
         };
 
-        let completed = Source::find(api, self.database, self.place).await;
+        let completed = Source::find(api, self.database, self.destination).await;
         let completed = completed.map_err(|error| anyhow!("{lack:#}; {error:#}"))?;
-        // With a named place, that also succeeds if the archive is still stuck.
+        // With a named destination, that also succeeds if the archive is still stuck.
         Ok(if completed.cluster.is_some() { completed } else { source })
     }
 
@@ -457,34 +467,43 @@ impl Request<'_> {
         let mut listings = 0;
         loop {
             listings += 1;
-            let lines = source.all_lines(self.database).await?;
-            let choice = match self.select(&source, &lines).await {
+            let timelines = source.all_timelines(self.database).await?;
+            let choice = match self.select(&source, &timelines).await {
                 Err(error) if history::is_outdated(&error) && listings < LISTINGS_MAX => continue,
                 selected => selected.map_err(list_readings)?,
             };
             source.check_end(&choice)?;
             return Ok(Chosen {
-                line: choice.line.clone(),
+                timeline: choice.timeline.clone(),
                 version: choice.version,
-                earlier: earlier_flags(choice.line, lines.iter()),
-                notes: self.describe_choice(&choice, &source, &lines),
+                earlier: earlier_flags(choice.timeline, timelines.iter()),
+                notes: self.describe_choice(&choice, &source, &timelines),
             });
         }
     }
 
-    fn describe_choice(&self, choice: &Choice<'_>, source: &Source, lines: &[Line]) -> Vec<String> {
-        let line = choice.line;
-        let is_own = source.cluster.as_deref() == Some(line.cluster());
-        let mut notes = name_passed(lines.iter().filter(|it| it.name != line.name));
-        if lines.len() > 1 || !is_own {
-            notes.push(format!("took --line {}: {}", line.name, line.describe()));
+    fn describe_choice(
+        &self,
+        choice: &Choice<'_>,
+        source: &Source,
+        timelines: &[Timeline],
+    ) -> Vec<String> {
+        let timeline = choice.timeline;
+        let is_own = source.cluster.as_deref() == Some(timeline.cluster());
+        let mut notes = name_passed(timelines.iter().filter(|it| it.name != timeline.name));
+        if timelines.len() > 1 || !is_own {
+            notes.push(format!("took --line {}: {}", timeline.name, timeline.describe()));
         }
         if choice.database != self.database.as_str() && matches!(self.as_of, AsOf::Time(_)) {
             notes.push(format!("this database was called {} then", choice.database));
         }
         let is_confirmed = is_own && source.is_complete;
-        if self.as_of == AsOf::Latest && !is_confirmed && !line.is_dropped() && !line.is_off() {
-            notes.push(open_end(line));
+        if self.as_of == AsOf::Latest
+            && !is_confirmed
+            && !timeline.is_dropped()
+            && !timeline.is_off()
+        {
+            notes.push(open_end(timeline));
         }
         notes
     }
@@ -507,30 +526,31 @@ pub async fn query(
     let keys = past.identity.read()?;
     let request = Request {
         database: &database,
-        place: None,
+        destination: None,
         as_of: past.as_of.unwrap_or(AsOf::Latest),
         from_cluster: None,
-        lines: &past.line,
+        timelines: &past.line,
         is_own_meant: true,
         accepts_off: false,
         keys: &keys,
     };
-    let Chosen { line, version, earlier, notes } =
+    let Chosen { timeline, version, earlier, notes } =
         unless_interrupted(request.choose(&cluster.api())).await?;
-    let rebuilt = unless_interrupted(rebuild(&line, version, &keys, &scratch::directory())).await;
+    let rebuilt =
+        unless_interrupted(rebuild(&timeline, version, &keys, &scratch::directory())).await;
     let rebuilt = rebuilt.map_err(|error| offer_earlier(error, earlier.as_deref()))?;
 
-    for text in notes.into_iter().chain(why_renamed(database.as_str(), &line)) {
+    for text in notes.into_iter().chain(why_renamed(database.as_str(), &timeline)) {
         note(format_args!("note: {text}"));
     }
-    for text in why_emptied(&line).into_iter().chain(faults(&rebuilt)) {
+    for text in why_emptied(&timeline).into_iter().chain(faults(&rebuilt)) {
         note(format_args!("warning: {text}"));
     }
     note(format_args!("{database} at {}", describe(&rebuilt)));
 
     // A past version still has the keys that were erased since, and must not show their data.
     let sources = Sources::new(cluster, &keys)?;
-    let found = Found { state: SavedState::of_line(&line, version), place: None };
+    let found = Found { state: SavedState::of_timeline(&timeline, version), place: None };
     let erased = unless_interrupted(sources.repeat_in(rebuilt.file.path(), &found)).await;
     erased.map_err(|error| {
         let advice = "`quire restore --file` with --no-erasures gives the version as it was";

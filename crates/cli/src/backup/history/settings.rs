@@ -1,9 +1,9 @@
 //! Brings the users and settings of an archived cluster into the running one.
 //!
 //! *Invariant*: unless the operator asks for it, a cluster with users or keys of its own keeps
-//! them, and no place is written that the operator has not named. Encryption comes before all that
-//! writes files, and is never turned off. Each kind of change is named. Members and invitations stay
-//! behind.
+//! them, and no destination is written that the operator has not named. Encryption comes before all
+//! that writes files, and is never turned off. Each kind of change is named. Members and
+//! invitations stay behind.
 
 mod archived;
 
@@ -44,22 +44,22 @@ pub(crate) struct Request<'a> {
     /// Its name.
     pub name: Option<&'a str>,
     pub keys: &'a Keys,
-    /// The place that is restored from.
+    /// The destination that is restored from.
     pub source: &'a str,
-    /// Further places that archives and schedules may write to. `None` leaves them all off.
+    /// Further destinations that archives and schedules may write to. `None` leaves them all off.
     pub write_to: Option<&'a [String]>,
     pub replaces: bool,
     pub with_users: bool,
     /// The names whose archived tokens and roles may be another database's. `None` keeps them all.
-    pub names_in_doubt: Option<&'a BTreeSet<String>>,
+    pub ambiguous_names: Option<&'a BTreeSet<String>>,
     pub with_keys: bool,
     pub is_dry_run: bool,
     pub is_verbose: bool,
 }
 
-/// True when `destination` is one of the places that an operator has typed.
-pub(crate) async fn is_among(destination: &str, places: &[String]) -> bool {
-    find_same(destination, places.iter().map(|it| super::absolute(it)).collect())
+/// True when `destination` is one of the destinations that an operator has typed.
+pub(crate) async fn is_among(destination: &str, allowed: &[String]) -> bool {
+    find_same(destination, allowed.iter().map(|it| super::absolute(it)).collect())
         .await
         .contains(&true)
 }
@@ -83,7 +83,7 @@ pub(crate) struct Changes<'a> {
     had_own_keys: bool,
     /// False if new files might be less protected than those of the archived cluster.
     is_encryption_sound: bool,
-    /// True once this cluster writes to a place of the archived one.
+    /// True once this cluster writes to a destination of the archived one.
     has_taken_over: bool,
     failures: Vec<(String, String)>,
     /// The changes that were made, and the notes, until they are printed.
@@ -149,15 +149,15 @@ impl<'a> Changes<'a> {
         {
             let with_source = [write_to, &[self.request.source.to_owned()]].concat();
             let present = Archives::get(self.api, None).await?;
-            let places = if is_same_cluster { write_to } else { &with_source };
-            self.restore_archives(&present, places, restored, failed).await;
+            let allowed = if is_same_cluster { write_to } else { &with_source };
+            self.restore_archives(&present, allowed, restored, failed).await;
 
             // A schedule that was removed since would delete the backups of the state that is
             // replaced. That also holds for a cluster that an earlier restore has set up.
             let has_archives = !present.archives.is_empty();
             let goes_back = is_same_cluster || (self.request.replaces && has_archives);
-            let places = if goes_back { write_to } else { &with_source };
-            self.restore_schedules(places, restored, failed).await?;
+            let allowed = if goes_back { write_to } else { &with_source };
+            self.restore_schedules(allowed, restored, failed).await?;
         }
         if self.identity.name.is_none() && !is_same_cluster && self.request.write_to.is_some() {
             self.restore_name().await;
@@ -212,11 +212,11 @@ impl<'a> Changes<'a> {
         self.make(topic, what, async { api.call(Method::PUT, path, body).await.map(drop) }).await
     }
 
-    /// A copy of a place has the settings of the original, which must not get this cluster's files.
-    /// And a cluster that goes back in time may have ended the setting on purpose.
+    /// A copy of a destination has the settings of the original, which must not get this cluster's
+    /// files. And a cluster that goes back in time may have ended the setting on purpose.
     fn warn_unnamed(&mut self, topic: &'static str, what: &str, command: &str) {
         let warning = format!(
-            "warning: {what} stays off, because --write-to does not name that place. If this \
+            "warning: {what} stays off, because --write-to does not name that destination. If this \
              cluster should write there, run `quire {command}`"
         );
         self.notes.add(topic, warning);
@@ -271,7 +271,7 @@ impl<'a> Changes<'a> {
     async fn restore_archives(
         &mut self,
         answer: &Archives,
-        places: &[String],
+        allowed: &[String],
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) {
@@ -281,7 +281,7 @@ impl<'a> Changes<'a> {
         // The databases of these rules need no word of their own.
         let mut settled_sets = BTreeSet::new();
         for rule in &archived.rules {
-            if self.restore_rule(rule, places, has_rules || !present.is_empty()).await {
+            if self.restore_rule(rule, allowed, has_rules || !present.is_empty()).await {
                 settled_sets.insert(&rule.set);
             }
         }
@@ -304,7 +304,7 @@ impl<'a> Changes<'a> {
         for (name, id) in restored {
             let archive = archived.archive_of(name, *id).filter(|it| needs_own(name.as_str(), it));
             if let Some(archive) = archive {
-                self.restore_archive(name.as_str(), archive, places).await;
+                self.restore_archive(name.as_str(), archive, allowed).await;
             }
         }
         for (name, id) in failed {
@@ -319,10 +319,10 @@ impl<'a> Changes<'a> {
         }
     }
 
-    async fn restore_archive(&mut self, name: &str, archive: &Archive, places: &[String]) {
+    async fn restore_archive(&mut self, name: &str, archive: &Archive, allowed: &[String]) {
         let Archive { destination, keep_seconds, .. } = archive;
         let what = format!("the archive of {name} to {destination}");
-        if is_among(destination, places).await {
+        if is_among(destination, allowed).await {
             self.has_taken_over = true;
             let what = format!("{what}, {}", self.describe_times(name, *keep_seconds));
             let body = self.body_for(name, destination, *keep_seconds);
@@ -335,7 +335,7 @@ impl<'a> Changes<'a> {
 
     /// `has_archives` is true if the running cluster has any. The rule could shorten their history.
     /// Returns true if the rule is set, or the operator is told the command that sets it.
-    async fn restore_rule(&mut self, rule: &Rule, places: &[String], has_archives: bool) -> bool {
+    async fn restore_rule(&mut self, rule: &Rule, allowed: &[String], has_archives: bool) -> bool {
         let Rule { destination, keep_seconds, .. } = rule;
         let Ok(Some(set)) = DatabaseSet::parse(&rule.set) else { return false };
         let of = if set.is_all() { "all databases" } else { &rule.set };
@@ -352,7 +352,7 @@ impl<'a> Changes<'a> {
             self.notes.add("rules", text);
             return false;
         }
-        if !is_among(destination, places).await {
+        if !is_among(destination, allowed).await {
             self.warn_unnamed("rules", &what, &command);
             return true;
         }
@@ -389,9 +389,9 @@ impl<'a> Changes<'a> {
         let which = if pattern == "*" { "--all".to_owned() } else { shell_word(pattern) };
         let time = |seconds| shell_word(&show_keep(seconds));
         let every = self.archived.interval_of(pattern).map(|it| format!(" --every {}", time(it)));
-        let place = shell_word(destination);
+        let destination = shell_word(destination);
         format!(
-            "archive on {which} {place} --keep {}{}",
+            "archive on {which} {destination} --keep {}{}",
             time(keep_seconds),
             every.unwrap_or_default()
         )
@@ -399,7 +399,7 @@ impl<'a> Changes<'a> {
 
     async fn restore_schedules(
         &mut self,
-        places: &[String],
+        allowed: &[String],
         restored: &[(DatabaseName, DatabaseId)],
         failed: &[(&str, DatabaseId)],
     ) -> Result<()> {
@@ -425,15 +425,16 @@ impl<'a> Changes<'a> {
                 let text =
                     format!("{level}: {what} stays off, because that database is not restored");
                 self.notes.add("unrestored schedules", text);
-            } else if is_among(destination, places).await {
+            } else if is_among(destination, allowed).await {
                 self.has_taken_over = true;
                 let what = format!("{what}, every {every}, keeping {keep}");
                 self.make("schedules", what, schedule.add_to(client)).await;
             } else {
                 let which = if database == "*" { "--all".to_owned() } else { shell_word(database) };
-                let (place, every) = (shell_word(destination), shell_word(&every));
-                let command =
-                    format!("backup schedule add {which} {place} --every {every} --keep {keep}");
+                let (destination, every) = (shell_word(destination), shell_word(&every));
+                let command = format!(
+                    "backup schedule add {which} {destination} --every {every} --keep {keep}"
+                );
                 self.warn_unnamed("schedules", &what, &command);
             }
         }
@@ -442,12 +443,12 @@ impl<'a> Changes<'a> {
 
     /// Returns the names whose archived tokens and roles must not come back. Among them are those
     /// that the restore has left to a database of the running cluster.
-    async fn names_in_doubt(
+    async fn ambiguous_names(
         &self,
         present: &Accounts,
         restored: &[(DatabaseName, DatabaseId)],
     ) -> Result<BTreeSet<String>> {
-        let Some(mut names) = self.request.names_in_doubt.cloned() else {
+        let Some(mut names) = self.request.ambiguous_names.cloned() else {
             return Ok(BTreeSet::new());
         };
         let mut granted = present.names_granted_by(&self.archived.accounts);
@@ -467,8 +468,8 @@ impl<'a> Changes<'a> {
     ) -> Result<()> {
         let archived = self.archived;
         let mut accounts = archived.accounts.clone();
-        let in_doubt = self.names_in_doubt(present, restored).await?;
-        let without_grants = Vec::from_iter(accounts.remove_grants(&in_doubt));
+        let ambiguous = self.ambiguous_names(present, restored).await?;
+        let without_grants = Vec::from_iter(accounts.remove_grants(&ambiguous));
         let changes = present.changes(&accounts);
         let with_readers = restored.iter().map(|(name, _)| name);
         let with_readers = with_readers.filter(|name| archived.readers.contains(name.as_str()));

@@ -1,7 +1,8 @@
 //! `quire archive on` and `off`, for one database or for a set, and `quire archive renew`.
 //!
 //! *Invariant*: `on` succeeds only when each of its databases has a backup, and the users and
-//! settings too. The exception is a shorter kept time, which must work while the place is full.
+//! settings too. The exception is a shorter retention period, which must work while the destination
+//! is full.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
@@ -74,7 +75,7 @@ fn confirm(loss: &str, is_confirmed: bool) -> Result<()> {
 pub(super) struct Wish<'a> {
     /// The names and the narrower sets that a set leaves out.
     pub except: &'a [String],
-    pub place: &'a str,
+    pub destination: &'a str,
     pub keep: Option<Duration>,
     pub every: Option<Duration>,
 }
@@ -82,12 +83,14 @@ pub(super) struct Wish<'a> {
 pub(super) async fn turn_on(
     api: &Api,
     which: &Which,
-    Wish { except, place, keep, every }: Wish<'_>,
+    Wish { except, destination, keep, every }: Wish<'_>,
     is_confirmed: bool,
 ) -> Result<()> {
     let keep_seconds = keep.map(|it| it.as_secs());
     let every_seconds = every.map(|it| it.as_secs());
-    let mut body = json!({ "destination": place, "keep_seconds": keep_seconds, "every_seconds": every_seconds });
+    let mut body = json!({
+        "destination": destination, "keep_seconds": keep_seconds, "every_seconds": every_seconds
+    });
     match which {
         Which::Set(set) => {
             for pattern in except {
@@ -173,18 +176,18 @@ fn report(listed: &Archives, which: &Which, except: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the archive of one database, or those of a set at the place of its rule. That of the
-/// users and settings at their place is among them.
+/// Returns the archive of one database, or those of a set at the destination of its rule. That of
+/// the users and settings at their destination is among them.
 fn covered<'a>(listed: &'a Archives, which: &Which) -> Vec<&'a ArchiveStatus> {
     let live = listed.archives.iter().filter(|it| !it.is_dropped);
     // A replaced database has the same name, and is listed first.
     let own = live.clone().rfind(|it| Some(it.database.as_str()) == which.name());
-    let place = match which {
+    let destination = match which {
         Which::One(_) => own.map(|it| &it.destination),
         Which::Set(set) => listed.rule_of(set).and_then(|it| it.destination.as_ref()),
     };
     let is_in_set = |name: &str| matches!(which, Which::Set(set) if set.contains(name));
-    let there = live.filter(|it| Some(&it.destination) == place);
+    let there = live.filter(|it| Some(&it.destination) == destination);
     there.filter(|it| is_in_set(&it.database) || it.database == SYSTEM).chain(own).collect()
 }
 
@@ -204,7 +207,7 @@ async fn wait_for_backups(api: &Api, which: &Which, may_fail: bool) -> Result<Ar
             if may_fail {
                 return Ok(listed);
             }
-            // Without the users and settings, the whole place probably fails.
+            // Without the users and settings, the whole destination probably fails.
             if which.name().is_some() || failed.iter().any(|(name, _)| *name == SYSTEM) {
                 bail!("{error}");
             }

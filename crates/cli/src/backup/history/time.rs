@@ -44,7 +44,7 @@ pub(crate) fn parse_as_of(text: &str) -> Result<AsOf> {
 }
 
 /// Tells a user outside of UTC that listed times are not those of the local clock.
-pub(crate) fn note_utc() {
+pub(crate) fn print_utc_hint() {
     let local = LocalZone::of_this_machine();
     let Ok(zone) = local.get() else { return };
 

@@ -1,4 +1,4 @@
-//! `quire archive verify`: reads and replays the files of one archive, a set or a whole place.
+//! `quire archive verify`: reads and replays one archive, a set or a whole destination.
 //!
 //! *Invariant*: it succeeds only if it has checked the content of each file. One fault does not
 //! hide the next.
@@ -13,7 +13,9 @@ use serde_json::Value as Json;
 
 use quire_backup::destination::find_same;
 use quire_backup::encryption::{Identities, KeyError};
-use quire_backup::history::{self, AsOf, Line, Missing, Scope, Span, SpanEnd, Survey, show_time};
+use quire_backup::history::{
+    self, AsOf, Missing, Scope, Span, SpanEnd, Survey, Timeline, show_time,
+};
 use quire_backup::{BackupReader, Place, listing};
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
@@ -29,14 +31,14 @@ use crate::data::sets::{self, progress_bar};
 use crate::process::{note, say};
 use crate::scratch;
 
-/// The leader merges and removes files while they are read. This is the most checks of one line.
+/// The leader merges and removes files while they are read. So a timeline gets several checks.
 const ATTEMPTS_MAX: usize = 3;
 
 async fn flush(api: &Api, path: &str) -> Result<Flushed> {
     api.call_as(Method::POST, path, Json::Null).await
 }
 
-/// What the files of one line have shown.
+/// What the files of one timeline have shown.
 #[derive(Default)]
 struct Verdict {
     /// What can be restored.
@@ -46,21 +48,23 @@ struct Verdict {
     lacks_key: bool,
 }
 
-/// Checks a line, and removes its damaged files from `line`. An error of this machine's disk says
-/// nothing about the archive, so it is returned.
-async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
+/// Checks a timeline, and removes its damaged files from `timeline`. An error of this machine's
+/// disk says nothing about the archive, so it is returned.
+async fn check_timeline(timeline: &mut Timeline, keys: &Identities) -> Result<Verdict> {
     let directory = scratch::directory();
-    let mut checked = history::verify(line, keys, &directory).await;
+    let mut checked = history::verify(timeline, keys, &directory).await;
     for _ in 1..ATTEMPTS_MAX {
-        if !checked.as_ref().is_err_and(history::is_outdated) || line.list_again().await.is_err() {
+        if !checked.as_ref().is_err_and(history::is_outdated)
+            || timeline.list_again().await.is_err()
+        {
             break;
         }
-        checked = history::verify(line, keys, &directory).await;
+        checked = history::verify(timeline, keys, &directory).await;
     }
 
     let (faults, is_read) = match checked {
         Ok(checked) => checked,
-        Err(error) if error.is::<KeyError>() => return check_end(line, keys, &error).await,
+        Err(error) if error.is::<KeyError>() => return check_end(timeline, keys, &error).await,
         Err(error) if error.is::<io::Error>() => return Err(error),
         Err(error) => {
             return Ok(Verdict { faults: vec![format!("{error:#}")], ..Verdict::default() });
@@ -68,7 +72,7 @@ async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
     };
     let mut verdict = Verdict { faults, lacks_key: !is_read, ..Verdict::default() };
     let how = if is_read { "can restore" } else { "has the files of" };
-    for span in history::spans(line) {
+    for span in history::spans(timeline) {
         verdict.spans.push(format!("{how} {span}"));
         if span.end == SpanEnd::Gap {
             let Span { database: name, last_version: version, .. } = &span;
@@ -78,17 +82,21 @@ async fn check_line(line: &mut Line, keys: &Identities) -> Result<Verdict> {
     Ok(verdict)
 }
 
-/// Some files of `line` need another key. Tells whether its last version does.
-async fn check_end(line: &Line, keys: &Identities, error: &anyhow::Error) -> Result<Verdict> {
-    let name = line.database();
-    let version = line.last_version();
+/// Some files of `timeline` need another key. Tells whether its last version does.
+async fn check_end(
+    timeline: &Timeline,
+    keys: &Identities,
+    error: &anyhow::Error,
+) -> Result<Verdict> {
+    let name = timeline.database();
+    let version = timeline.last_version();
     let mut verdict = Verdict::default();
-    match history::rebuild(line, version, keys, &scratch::directory()).await {
+    match history::rebuild(timeline, version, keys, &scratch::directory()).await {
         Ok(_) => {
-            let line = &line.name;
-            verdict
-                .spans
-                .push(format!("can restore {name} at its last version {version} (line {line})"));
+            let timeline = &timeline.name;
+            verdict.spans.push(format!(
+                "can restore {name} at its last version {version} (timeline {timeline})"
+            ));
             verdict.faults.push(format!("some files of {name} need another key: {error:#}"));
         }
         Err(local) if local.is::<io::Error>() => return Err(local),
@@ -128,24 +136,24 @@ impl<'a> Check<'a> {
         self.warnings.add(topic, format!("warning: {text}"));
     }
 
-    /// Checks several lines at a time. Of many databases, it prints only a summary.
-    async fn lines(&mut self, lines: Vec<&mut Line>) -> Result<()> {
-        let names = lines.iter().map(|it| it.database()).filter(|it| *it != SYSTEM);
+    /// Checks several timelines at a time. Of many databases, it prints only a summary.
+    async fn timelines(&mut self, timelines: Vec<&mut Timeline>) -> Result<()> {
+        let names = timelines.iter().map(|it| it.database()).filter(|it| *it != SYSTEM);
         let databases = BTreeSet::from_iter(names).len();
         let is_listed = lists_each(databases, self.is_verbose);
-        let progress = progress_bar(lines.len());
-        for line in &lines {
-            self.currency(line);
+        let progress = progress_bar(timelines.len());
+        for timeline in &timelines {
+            self.currency(timeline);
         }
 
         let room = Room::new();
         let keys = self.keys;
-        let check = async |line: &mut Line| {
-            let _room = room.wait_for(line.bytes()).await?;
-            let verdict = check_line(line, keys).await?;
-            anyhow::Ok((verdict, history::spans(line)))
+        let check = async |timeline: &mut Timeline| {
+            let _room = room.wait_for(timeline.bytes()).await?;
+            let verdict = check_timeline(timeline, keys).await?;
+            anyhow::Ok((verdict, history::spans(timeline)))
         };
-        let checks: Vec<_> = lines.into_iter().map(check).collect();
+        let checks: Vec<_> = timelines.into_iter().map(check).collect();
         let mut verdicts = stream::iter(checks).buffered(AT_ONCE);
         let mut times_ms = Vec::new();
         while let Some(checked) = verdicts.next().await {
@@ -183,22 +191,22 @@ impl<'a> Check<'a> {
     }
 
     /// Checks that the cluster can be restored as a whole: that its users and settings are there,
-    /// and each database that they say is archived with them. `lines` are those of the cluster.
+    /// and each database that they say is archived with them. `timelines` are those of the cluster.
     /// Returns those settings.
     async fn cluster(
         &mut self,
         survey: &Survey,
         cluster: &str,
-        lines: &[&Line],
-        place: &str,
+        timelines: &[&Timeline],
+        given: &str,
     ) -> Option<Archived> {
-        let Some(system) = lines.iter().rfind(|line| line.database() == SYSTEM) else {
+        let Some(system) = timelines.iter().rfind(|timeline| timeline.database() == SYSTEM) else {
             self.fault(format_args!("the users and settings of the cluster {cluster} are missing"));
             return None;
         };
-        // The check of that line has named the cause of an error.
+        // The check of that timeline has named the cause of an error.
         let settings = last_settings(system, self.keys).await.ok()?;
-        if settings.implies_facts(system) && !survey.has_file_of_facts(cluster) {
+        if settings.implies_manifest(system) && !survey.has_manifest_file(cluster) {
             self.fault(format_args!("the file _archive/{cluster}-*-facts.json is missing"));
         }
 
@@ -208,12 +216,13 @@ impl<'a> Check<'a> {
         }
 
         // The files may have been copied from the destination that the settings name.
-        let present: BTreeSet<DatabaseId> = lines.iter().map(|line| line.id()).collect();
+        let present: BTreeSet<DatabaseId> =
+            timelines.iter().map(|timeline| timeline.id()).collect();
         let is_seen = |id: &DatabaseId| present.contains(id) && *id != system.id();
         for (destination, databases) in &archives {
             let is_here = archives.len() == 1
                 || databases.keys().any(is_seen)
-                || find_same(&absolute(place), vec![(*destination).to_owned()]).await == [true];
+                || find_same(&absolute(given), vec![(*destination).to_owned()]).await == [true];
             let missing = databases.iter().filter(|(id, _)| is_here && !present.contains(id));
             for (_, name) in missing {
                 self.lacks_files(cluster, name);
@@ -222,8 +231,8 @@ impl<'a> Check<'a> {
         Some(settings)
     }
 
-    /// Checks that a restore of all databases would not refuse the place. `running` is the cluster
-    /// that keeps it up to date, if that knows of no recent fork.
+    /// Checks that a restore of all databases would not refuse the destination. `running` is the
+    /// cluster that keeps it up to date, if that knows of no recent fork.
     fn usability(&mut self, survey: &Survey, running: Option<&str>) {
         let mut forked = BTreeSet::new();
         for (cluster, copies) in &survey.copies {
@@ -232,11 +241,11 @@ impl<'a> Check<'a> {
             }
             forked.insert(cluster.as_str());
         }
-        // Under leaders of 0.15, only the lines of a database show a fork.
-        for line in survey.lines.iter().filter(|it| it.is_fork()) {
-            if !survey.copies.contains_key(line.cluster()) {
-                note(format_args!("--line {}: {}", line.name, line.describe()));
-                forked.insert(line.cluster());
+        // Under leaders of 0.15, only the timelines of a database show a fork.
+        for timeline in survey.lines.iter().filter(|it| it.is_fork()) {
+            if !survey.copies.contains_key(timeline.cluster()) {
+                note(format_args!("--line {}: {}", timeline.name, timeline.describe()));
+                forked.insert(timeline.cluster());
             }
         }
 
@@ -249,48 +258,51 @@ impl<'a> Check<'a> {
             }
         }
 
-        // A cluster of 0.15 has no facts, and may still write here.
+        // A cluster of 0.15 has no manifest, and may still write here.
         let has_left = |cluster: &str| {
             let has_fork = survey.copies.contains_key(cluster);
-            !has_fork && survey.facts.get(cluster).is_some_and(|it| it.archived.is_empty())
+            !has_fork && survey.manifests.get(cluster).is_some_and(|it| it.archived.is_empty())
         };
         let mut of_databases = survey.lines.iter().filter(|it| it.database() != SYSTEM);
-        let has_only_settings = of_databases.clone().any(Line::is_off)
+        let has_only_settings = of_databases.clone().any(Timeline::is_off)
             && of_databases.all(|it| it.is_off() || it.is_dropped());
-        if has_only_settings || survey.lines.iter().all(|line| has_left(line.cluster())) {
-            self.fault("all archives here were turned off, so this place lacks what came later");
+        if has_only_settings || survey.lines.iter().all(|timeline| has_left(timeline.cluster())) {
+            self.fault(
+                "all archives here were turned off, so this destination lacks what came later",
+            );
         }
     }
 
-    /// Checks that the place does not end between the two halves of a replacement, as a copy of it
-    /// can. Only the plan of a restore tells that from a drop.
+    /// Checks that the destination does not end between the two halves of a replacement, as a copy
+    /// of it can. Only the plan of a restore tells that from a drop.
     async fn last_replacement(&mut self, survey: &Survey, cluster: &str) {
         let scope = Scope {
             as_of: AsOf::Latest,
             from_cluster: Some(cluster),
             own: None,
-            lines: &[],
+            timelines: &[],
             allows_stale: false,
             may_continue: false,
         };
         // Without a plan, a restore asks the operator. That is no fault of the files.
         let Ok(plan) = history::plan(survey, &scope, self.keys, |_| true).await else { return };
         for Missing { id, database, why, .. } in &plan.missing {
-            let is_own = |line: &&Line| line.cluster() == cluster && line.id() == *id;
+            let is_own =
+                |timeline: &&Timeline| timeline.cluster() == cluster && timeline.id() == *id;
             if self.wants(database)
-                && survey.lines.iter().rfind(is_own).is_some_and(Line::is_dropped)
+                && survey.lines.iter().rfind(is_own).is_some_and(Timeline::is_dropped)
             {
                 self.fault(format_args!("a restore would lack {database}: {why}"));
             }
         }
     }
 
-    /// Checks that `lines` are not only those of earlier databases with this name.
-    fn last_holder(&mut self, name: &str, lines: &[&Line]) {
+    /// Checks that `timelines` are not only those of earlier databases with this name.
+    fn last_holder(&mut self, name: &str, timelines: &[&Timeline]) {
         let holders: BTreeSet<(&str, DatabaseId)> =
-            lines.iter().filter_map(|it| Some((it.cluster(), it.holder_of(name)?))).collect();
+            timelines.iter().filter_map(|it| Some((it.cluster(), it.holder_of(name)?))).collect();
         for (cluster, id) in holders {
-            if lines.iter().all(|it| (it.cluster(), it.id()) != (cluster, id)) {
+            if timelines.iter().all(|it| (it.cluster(), it.id()) != (cluster, id)) {
                 self.fault(format_args!(
                     "the last database {name} of the cluster {cluster} has no files here, only an \
                      earlier one of that name"
@@ -299,11 +311,11 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks that no running cluster fails to write the archive of `name` to `place`.
-    async fn writes(&mut self, api: &Api, name: &str, place: &str) {
+    /// Checks that no running cluster fails to write the archive of `name` to `destination`.
+    async fn writes(&mut self, api: &Api, name: &str, destination: &str) {
         let Ok(listed) = Archives::get(api, Some(name)).await else { return };
         for status in listed.archives.iter().filter(|it| it.database == name) {
-            if find_same(&absolute(place), vec![status.destination.clone()]).await == [true] {
+            if find_same(&absolute(destination), vec![status.destination.clone()]).await == [true] {
                 self.status(status);
             }
         }
@@ -320,34 +332,34 @@ impl<'a> Check<'a> {
         }
     }
 
-    /// Checks the manifests of the clusters that have lines in the `survey` of one database. If the
-    /// `running` one is among them, the others do not matter.
-    fn facts(&mut self, survey: &Survey, name: &str, running: Option<&str>) {
-        let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Line::cluster).collect();
+    /// Checks the manifests of the clusters that have timelines in the `survey` of one database. If
+    /// the `running` one is among them, the others do not matter.
+    fn manifest(&mut self, survey: &Survey, name: &str, running: Option<&str>) {
+        let mut clusters: BTreeSet<&str> = survey.lines.iter().map(Timeline::cluster).collect();
         if let Some(running) = running.filter(|it| clusters.contains(*it)) {
             clusters.retain(|it| *it == running);
         } else if !clusters.is_empty() {
-            self.clusters_without_lines(survey, Some(name));
+            self.clusters_without_timelines(survey, Some(name));
         }
         for cluster in clusters {
-            if let Some(error) = survey.unread_facts.get(cluster) {
+            if let Some(error) = survey.unread_manifests.get(cluster) {
                 self.fault(format_args!("{error:#}"));
             } else if survey.copies.contains_key(cluster) {
                 note(format_args!("warning: the cluster {cluster} has a fork"));
-            } else if !survey.facts.contains_key(cluster) {
-                warn_of_missing_facts(cluster);
+            } else if !survey.manifests.contains_key(cluster) {
+                warn_of_missing_manifest(cluster);
             }
         }
     }
 
-    /// Checks the clusters of which `survey` has a manifest but no line. `only` is the name of the
-    /// database, if the survey is of one.
-    fn clusters_without_lines(&mut self, survey: &Survey, only: Option<&str>) {
-        for (cluster, facts) in &survey.facts {
-            if survey.lines.iter().any(|line| line.cluster() == cluster) {
+    /// Checks the clusters of which `survey` has a manifest but no timeline. `only` is the name of
+    /// the database, if the survey is of one.
+    fn clusters_without_timelines(&mut self, survey: &Survey, only: Option<&str>) {
+        for (cluster, manifest) in &survey.manifests {
+            if survey.lines.iter().any(|timeline| timeline.cluster() == cluster) {
                 continue;
             }
-            let archived = facts.archived.keys().filter_map(|id| facts.database(*id));
+            let archived = manifest.archived.keys().filter_map(|id| manifest.database(*id));
             let names = archived.filter(|it| it.until_ms.is_none()).map(|it| it.name.as_str());
             for name in names.filter(|name| only.is_none_or(|only| only == *name)) {
                 self.lacks_files(cluster, name);
@@ -364,27 +376,30 @@ impl<'a> Check<'a> {
     }
 
     /// Checks that the archive has not ended before its database, unless it was turned off.
-    fn currency(&mut self, line: &Line) {
-        let Some(text) = why_outdated(line) else { return };
-        if line.has_gap_before_drop() {
+    fn currency(&mut self, timeline: &Timeline) {
+        let Some(text) = why_outdated(timeline) else { return };
+        if timeline.has_gap_before_drop() {
             self.warn("ends", &text);
-        } else if !line.is_off() {
+        } else if !timeline.is_off() {
             self.fault(text);
         }
     }
 
-    fn warn_if_off(&mut self, line: &Line) {
-        if let Some(text) = why_outdated(line).filter(|_| line.is_off() && !line.is_dropped()) {
+    fn warn_if_off(&mut self, timeline: &Timeline) {
+        if let Some(text) =
+            why_outdated(timeline).filter(|_| timeline.is_off() && !timeline.is_dropped())
+        {
             self.warn("ends", &text);
         }
     }
 
-    /// Reads the plain backups that share the place.
-    async fn backups(&mut self, place: &Place) -> Result<()> {
-        let mut databases = listing::databases(place).await?;
+    /// Reads the plain backups that share the destination.
+    async fn backups(&mut self, destination: &Place) -> Result<()> {
+        let mut databases = listing::databases(destination).await?;
         databases.retain(|it| self.wants(it.as_str()));
         let room = Room::new();
-        let checks = databases.iter().map(|name| check_backups(place, name, self.keys, &room));
+        let checks =
+            databases.iter().map(|name| check_backups(destination, name, self.keys, &room));
         let checked: Vec<_> = stream::iter(checks).buffered(AT_ONCE).collect().await;
         for errors in checked {
             for (file, error) in errors? {
@@ -408,19 +423,19 @@ impl<'a> Check<'a> {
     }
 }
 
-fn why_outdated(line: &Line) -> Option<String> {
-    Some(format!("{} may be outdated, because {}", line.database(), line.why_stale()?))
+fn why_outdated(timeline: &Timeline) -> Option<String> {
+    Some(format!("{} may be outdated, because {}", timeline.database(), timeline.why_stale()?))
 }
 
 /// Returns the backups of one database that cannot be read, with the errors.
 async fn check_backups(
-    place: &Place,
+    destination: &Place,
     database: &DatabaseName,
     keys: &Identities,
     room: &Room,
 ) -> Result<Vec<(Place, anyhow::Error)>> {
     let mut errors = Vec::new();
-    for backup in listing::backups(place, database).await? {
+    for backup in listing::backups(destination, database).await? {
         let _room = room.wait_for(backup.bytes).await?;
         let read = async { BackupReader::open(&backup.file, keys).await?.verify().await };
         // Its schedule may have removed it meanwhile.
@@ -434,24 +449,24 @@ async fn check_backups(
 }
 
 /// Reads the last version of `_quire`.
-async fn last_settings(system: &Line, keys: &Identities) -> Result<Archived> {
+async fn last_settings(system: &Timeline, keys: &Identities) -> Result<Archived> {
     let directory = scratch::directory();
     let rebuilt = history::rebuild(system, system.last_version(), keys, &directory).await?;
     Archived::read(rebuilt.file.path())
 }
 
-fn warn_of_missing_facts(cluster: &str) {
+fn warn_of_missing_manifest(cluster: &str) {
     note(format_args!(
-        "warning: the place has no list of the databases of the cluster {cluster}, so the loss of \
-         an archive's last files cannot be noticed"
+        "warning: the destination has no list of the databases of the cluster {cluster}, so the \
+         loss of an archive's last files cannot be noticed"
     ));
 }
 
-/// Checks the archive of one database. With `place`, no cluster need answer.
+/// Checks the archive of one database. With `destination`, no cluster need answer.
 pub(super) async fn one(
     api: &Api,
     database: &DatabaseName,
-    place: Option<&str>,
+    destination: Option<&str>,
     keys: &Identities,
 ) -> Result<()> {
     let name = database.as_str();
@@ -459,71 +474,72 @@ pub(super) async fn one(
     let mut check = Check::new(keys, &all, true);
     let flushed = flush(api, &format!("/db/{database}/archive")).await;
     let ids = flushed.as_ref().map(|it| it.databases.clone()).unwrap_or_default();
-    let (places, cluster, is_complete) = match (place, flushed) {
-        (Some(place), Err(_)) => (vec![place.to_owned()], None, false),
-        (Some(place), Ok(Flushed { destinations, cluster, .. })) => {
-            let is_same = find_same(&absolute(place), destinations).await.last() == Some(&true);
-            (vec![place.to_owned()], Some(cluster), is_same)
+    let (destinations, cluster, is_complete) = match (destination, flushed) {
+        (Some(destination), Err(_)) => (vec![destination.to_owned()], None, false),
+        (Some(destination), Ok(Flushed { destinations, cluster, .. })) => {
+            let is_same =
+                find_same(&absolute(destination), destinations).await.last() == Some(&true);
+            (vec![destination.to_owned()], Some(cluster), is_same)
         }
         (None, Ok(Flushed { destinations, cluster, .. })) => (destinations, Some(cluster), true),
         (None, Err(error)) => {
-            // A place that takes no writes can still be read.
+            // A destination that takes no writes can still be read.
             let Ok(listed) = Archives::get(api, Some(name)).await else { return Err(error) };
-            let places: Vec<String> = listed.places_of(name).map(str::to_owned).collect();
-            if places.is_empty() {
+            let destinations: Vec<String> =
+                listed.destinations_of(name).map(str::to_owned).collect();
+            if destinations.is_empty() {
                 return Err(error);
             }
             check.fault(format_args!("{error:#}"));
-            (places, listed.cluster, false)
+            (destinations, listed.cluster, false)
         }
     };
 
     let mut found = Vec::new();
-    for text in &places {
+    for text in &destinations {
         check.writes(api, name, text).await;
-        let place = Place::parse(text).await?;
-        let survey = Survey::read_one(&place, name, &ids).await?;
+        let destination = Place::parse(text).await?;
+        let survey = Survey::read_one(&destination, name, &ids).await?;
         let survey = survey.require_directories()?;
-        check.facts(&survey, name, cluster.as_deref());
+        check.manifest(&survey, name, cluster.as_deref());
         found.extend(survey.lines);
     }
-    let is_own = |line: &Line| Some(line.cluster()) == cluster.as_deref();
+    let is_own = |timeline: &Timeline| Some(timeline.cluster()) == cluster.as_deref();
     if found.iter().any(is_own) {
-        past::note_passed(found.iter().filter(|line| !is_own(line)));
+        past::print_passed_over(found.iter().filter(|timeline| !is_own(timeline)));
         found.retain(is_own);
     }
-    ensure!(!found.is_empty(), "{} has no archive of {database}", places.join(" or "));
+    ensure!(!found.is_empty(), "{} has no archive of {database}", destinations.join(" or "));
 
     check.last_holder(name, &Vec::from_iter(&found));
-    for line in &found {
-        check.warn_if_off(line);
+    for timeline in &found {
+        check.warn_if_off(timeline);
     }
-    check.lines(found.iter_mut().collect()).await?;
-    if let Some(line) = found.last().filter(|line| !(is_complete && is_own(line))) {
-        note(format_args!("note: {}", past::open_end(line)));
+    check.timelines(found.iter_mut().collect()).await?;
+    if let Some(timeline) = found.last().filter(|timeline| !(is_complete && is_own(timeline))) {
+        note(format_args!("note: {}", past::open_end(timeline)));
     }
     check.finish(&format!("the archive of {database}"))
 }
 
-/// Checks the archives of `set` in `place`, or in each place of the cluster that has some.
+/// Checks the archives of `set` in `destination`, or in each destination that has some.
 pub(super) async fn set(
     api: &Api,
     set: &DatabaseSet,
-    place: Option<&str>,
+    destination: Option<&str>,
     keys: &Identities,
     is_verbose: bool,
 ) -> Result<()> {
     let running = match Archives::get(api, None).await {
         Ok(listed) => Some(listed),
-        Err(_) if place.is_some() => None,
+        Err(_) if destination.is_some() => None,
         Err(error) => {
-            return Err(
-                error.context("give the directory or bucket, to check it without a cluster")
-            );
+            let advice = "give the directory or bucket, to check it without a cluster";
+            return Err(error.context(advice));
         }
     };
-    let places: Vec<&str> = match place {
-        Some(place) => vec![place],
+    let destinations: Vec<&str> = match destination {
+        Some(destination) => vec![destination],
         None => {
             let archives = running.iter().flat_map(|listed| &listed.archives);
             let own = archives.filter(|it| set.is_all() || set.contains(&it.database));
@@ -532,30 +548,31 @@ pub(super) async fn set(
     };
     let of = if set.is_all() { String::new() } else { format!(" of {set}") };
     ensure!(
-        !places.is_empty(),
+        !destinations.is_empty(),
         "the cluster has no archive{of}: give the directory or bucket to check"
     );
 
     let mut check = Check::new(keys, set, is_verbose);
-    for place in &places {
-        check_place(api, running.as_ref(), place, &mut check).await?;
+    for destination in &destinations {
+        check_destination(api, running.as_ref(), destination, &mut check).await?;
     }
-    check.finish(&places.join(" or "))
+    check.finish(&destinations.join(" or "))
 }
 
-async fn check_place(
+async fn check_destination(
     api: &Api,
     running: Option<&Archives>,
     text: &str,
     check: &mut Check<'_>,
 ) -> Result<()> {
-    // The archives that the running cluster writes to this place.
+    // The archives that the running cluster writes to this destination.
     let mut live: Vec<&ArchiveStatus> = Vec::new();
     let mut is_complete = false;
     if let Some(listed) = running {
-        let places: Vec<String> = listed.places_of(SYSTEM).map(str::to_owned).collect();
-        let same = find_same(&absolute(text), places.clone()).await;
-        if let Some((destination, _)) = places.iter().zip(same).find(|(_, is_same)| *is_same) {
+        let destinations: Vec<String> = listed.destinations_of(SYSTEM).map(str::to_owned).collect();
+        let same = find_same(&absolute(text), destinations.clone()).await;
+        if let Some((destination, _)) = destinations.iter().zip(same).find(|(_, is_same)| *is_same)
+        {
             live.extend(&listed.archives);
             live.retain(|it| it.destination == *destination && !it.is_dropped);
             is_complete = complete(api, &live, check).await;
@@ -563,76 +580,77 @@ async fn check_place(
         }
     }
 
-    let place = Place::parse(text).await?;
-    let mut survey = history::Survey::read(&place, None).await?;
-    for error in survey.unread_facts.values().chain(survey.unread_directories.values()) {
+    let destination = Place::parse(text).await?;
+    let mut survey = history::Survey::read(&destination, None).await?;
+    for error in survey.unread_manifests.values().chain(survey.unread_directories.values()) {
         check.fault(format_args!("{error:#}"));
     }
     ensure!(!survey.lines.is_empty(), "{text} has no archive");
     let set = check.set;
-    let is_in_set = |line: &Line| line.names().any(|name| set.contains(name));
+    let is_in_set = |timeline: &Timeline| timeline.names().any(|name| set.contains(name));
     ensure!(set.is_all() || survey.lines.iter().any(is_in_set), "{text} has no archive of {set}");
 
-    // First check the destination as a whole, and then the files of each line.
+    // First check the destination as a whole, and then the files of each timeline.
     let confirmed = running.and_then(|listed| listed.cluster.as_deref()).filter(|_| is_complete);
     let system = live.iter().find(|it| it.database == SYSTEM);
-    let has_concern =
+    let has_alarm =
         system.is_some_and(|it| it.concern.is_some() || has_recent_fork(&survey, confirmed, it));
-    check.usability(&survey, confirmed.filter(|_| !has_concern));
-    check.clusters_without_lines(&survey, None);
-    check.backups(&place).await?;
-    for cluster in survey.facts.keys().filter(|it| Some(it.as_str()) != confirmed) {
+    check.usability(&survey, confirmed.filter(|_| !has_alarm));
+    check.clusters_without_timelines(&survey, None);
+    check.backups(&destination).await?;
+    for cluster in survey.manifests.keys().filter(|it| Some(it.as_str()) != confirmed) {
         check.last_replacement(&survey, cluster).await;
     }
 
-    let is_wanted = |line: &&mut Line| check.wants(line.database()) || is_in_set(line);
-    let lines = survey.lines.iter_mut().filter(is_wanted).collect();
-    check.lines(lines).await?;
+    let is_wanted =
+        |timeline: &&mut Timeline| check.wants(timeline.database()) || is_in_set(timeline);
+    let timelines = survey.lines.iter_mut().filter(is_wanted).collect();
+    check.timelines(timelines).await?;
 
     // Last, check that each cluster could be restored with all its databases.
-    let mut clusters = BTreeMap::<&str, Vec<&Line>>::new();
-    for line in &survey.lines {
-        clusters.entry(line.cluster()).or_default().push(line);
+    let mut clusters = BTreeMap::<&str, Vec<&Timeline>>::new();
+    for timeline in &survey.lines {
+        clusters.entry(timeline.cluster()).or_default().push(timeline);
     }
-    for (cluster, lines) in clusters {
-        if !survey.facts.contains_key(cluster) {
-            warn_of_missing_facts(cluster);
+    for (cluster, timelines) in clusters {
+        if !survey.manifests.contains_key(cluster) {
+            warn_of_missing_manifest(cluster);
         }
-        let settings = check.cluster(&survey, cluster, &lines, text).await;
+        let settings = check.cluster(&survey, cluster, &timelines, text).await;
         // A cluster that has a successor has ended, and what it lacked is past.
-        if lines.iter().any(|it| it.count_successors() > 0) {
+        if timelines.iter().any(|it| it.count_successors() > 0) {
             continue;
         }
         let is_left_out = |name: &str| settings.as_ref().is_some_and(|it| it.is_left_out(name));
-        for line in &lines {
-            if check.wants(line.database()) && !is_left_out(line.database()) {
-                check.warn_if_off(line);
+        for timeline in &timelines {
+            if check.wants(timeline.database()) && !is_left_out(timeline.database()) {
+                check.warn_if_off(timeline);
             }
         }
         if Some(cluster) == confirmed {
             continue;
         }
 
-        let with_files: BTreeSet<DatabaseId> = lines.iter().map(|it| it.id()).collect();
-        let listed = survey.facts.get(cluster).into_iter().flat_map(|it| &it.databases);
+        let with_files: BTreeSet<DatabaseId> = timelines.iter().map(|it| it.id()).collect();
+        let listed = survey.manifests.get(cluster).into_iter().flat_map(|it| &it.databases);
         let lacking = listed.filter(|it| it.until_ms.is_none() && !with_files.contains(&it.id));
         let mut names =
             Vec::from_iter(lacking.filter(|it| !it.is_empty).map(|it| it.name.as_str()));
         names.retain(|it| check.wants(it) && !is_left_out(it));
         warn_of_unarchived(&names, text);
-        if let Some(line) = lines.iter().max_by_key(|line| line.latest_ms()) {
-            note(format_args!("note: {}", past::open_end(line)));
+        if let Some(timeline) = timelines.iter().max_by_key(|timeline| timeline.latest_ms()) {
+            note(format_args!("note: {}", past::open_end(timeline)));
         }
     }
     Ok(())
 }
 
-/// True when two copies of the `running` cluster have archived their settings within the kept time.
-/// An idle leader does not know that yet.
+/// True when two copies of the `running` cluster have archived their settings within the retention
+/// period. An idle leader does not know that yet.
 fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &ArchiveStatus) -> bool {
     let own = survey.lines.iter().filter(|it| Some(it.cluster()) == running);
     let sides = own.filter(|it| it.database() == SYSTEM && it.is_fork());
-    let mut ends: Vec<u64> = sides.map(Line::latest_ms).collect();
+    let mut ends: Vec<u64> = sides.map(Timeline::latest_ms).collect();
     ends.sort_unstable();
     matches!(ends[..], [.., other, newest] if (newest - other) / 1000 < system.keep_seconds)
 }
@@ -640,7 +658,7 @@ fn has_recent_fork(survey: &Survey, running: Option<&str>, system: &ArchiveStatu
 /// Has the cluster check and complete its archives. Returns false if one of `live` may be behind.
 async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut Check<'_>) -> bool {
     let flushed = flush(api, &route_of(check.set)).await;
-    // The cluster may have found a loss just now. An archive at another place is no fault here.
+    // The cluster may have found a loss just now. An archive elsewhere is no fault here.
     let Ok(listed) = Archives::get(api, None).await else { return false };
     let destination = live.first().map(|it| &it.destination);
     for status in listed.archives.iter().filter(|it| Some(&it.destination) == destination) {
@@ -649,14 +667,14 @@ async fn complete(api: &Api, live: &[&ArchiveStatus], check: &mut Check<'_>) -> 
     flushed.is_ok()
 }
 
-/// Names the cluster's databases that a restore from this place would not bring back, unless an
-/// operator has left them out.
+/// Names the cluster's databases that a restore from this destination would not bring back, unless
+/// an operator has left them out.
 async fn warn_of_others(
     api: &Api,
     set: &DatabaseSet,
     archives: &Archives,
     live: &[&ArchiveStatus],
-    place: &str,
+    destination: &str,
 ) {
     let Ok(Databases { databases }) = api.get_as("/db").await else { return };
     let archived: BTreeSet<&str> = live.iter().map(|it| it.database.as_str()).collect();
@@ -664,12 +682,12 @@ async fn warn_of_others(
     let others: Vec<&str> = names
         .filter(|it| set.contains(it) && !archived.contains(it) && !archives.leaves_out(it))
         .collect();
-    warn_of_unarchived(&others, place);
+    warn_of_unarchived(&others, destination);
 }
 
-fn warn_of_unarchived(others: &[&str], place: &str) {
+fn warn_of_unarchived(others: &[&str], destination: &str) {
     if !others.is_empty() {
         let names = sets::some_of(&Vec::from_iter(others.iter().map(|it| it.to_string())));
-        note(format_args!("warning: these databases are not archived to {place}: {names}"));
+        note(format_args!("warning: these databases are not archived to {destination}: {names}"));
     }
 }

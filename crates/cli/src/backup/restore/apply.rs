@@ -20,7 +20,7 @@ use quire_base::{DatabaseSet, limits};
 use quire_client::Client;
 
 use super::Request;
-use super::doubts::{Doubt, Kind};
+use super::diagnostics::{Diagnostic, Kind};
 use super::plan::Plan;
 use super::report::Report;
 use super::running::Running;
@@ -59,8 +59,8 @@ pub(super) async fn apply(
     running: Option<&Running>,
     keys: &Identities,
 ) -> Result<()> {
-    let Plan { steps, done, settings, keys: recipients, without_keys, doubts } = plan;
-    let mut report = Report::begin(request, doubts, done.len())?;
+    let Plan { steps, done, settings, keys: recipients, without_keys, diagnostics } = plan;
+    let mut report = Report::begin(request, diagnostics, done.len())?;
     let nothing = Running::default();
     let applier = Applier {
         request,
@@ -84,8 +84,8 @@ pub(super) async fn apply(
         unless_interrupted(applier.set_keys(recipients)).await.map_err(Unchanged)?;
     }
     let has_keys = matches!(&changes, Some(Ok(changes)) if changes.is_encryption_sound());
-    if let Some(doubt) = without_keys.filter(|_| !has_keys) {
-        return Err(Unchanged(anyhow!("{doubt}")).into());
+    if let Some(diagnostic) = without_keys.filter(|_| !has_keys) {
+        return Err(Unchanged(anyhow!("{diagnostic}")).into());
     }
 
     let restored = applier.restore_databases(&steps, &mut report).await;
@@ -97,7 +97,7 @@ pub(super) async fn apply(
     if let Some(changes) = changes {
         applier.restore_settings(changes, &back, &mut report).await?;
     }
-    applier.note_unrestored(&back, &mut report);
+    applier.report_unrestored(&back, &mut report);
     report.finish()
 }
 
@@ -108,11 +108,11 @@ impl<'a> Applier<'a> {
             cluster: &self.source.cluster,
             name: self.source.cluster_name.as_deref(),
             keys: &settings.keys,
-            source: self.request.place.unwrap_or_default(),
+            source: self.request.destination.unwrap_or_default(),
             write_to: (!args.no_archives).then_some(&args.write_to[..]),
             replaces: args.replace,
             with_users: args.with_users,
-            names_in_doubt: (!args.keep_tokens).then_some(&settings.names_in_doubt),
+            ambiguous_names: (!args.keep_tokens).then_some(&settings.ambiguous_names),
             with_keys: args.with_keys,
             is_dry_run: args.dry_run,
             is_verbose: args.verbose,
@@ -152,17 +152,17 @@ impl<'a> Applier<'a> {
                     Ok(None) => {}
                     Ok(Some(outcome)) => {
                         if is_listed {
-                            progress.suspend(|| say(&outcome.line));
+                            progress.suspend(|| say(&outcome.summary));
                         }
                         report.add_restored(outcome.time_ms);
-                        for doubt in outcome.doubts {
-                            report.add(doubt);
+                        for diagnostic in outcome.diagnostics {
+                            report.add(diagnostic);
                         }
                         restored.push(saved);
                     }
                     Err(error) if self.request.is_one() => return Err(error),
                     Err(error) => {
-                        let failure = Doubt::of_error(&saved.name, &error);
+                        let failure = Diagnostic::of_error(&saved.name, &error);
                         if end.is_none() && self.is_final(&error).await {
                             self.is_over.set(true);
                             end = Some(failure);
@@ -194,17 +194,16 @@ impl<'a> Applier<'a> {
         answer.is_err_and(|error| error.is::<Unanswered>() || is_interruption(&error))
     }
 
-    /// Lets a later restore know that this cluster is the successor of the saved one: it has
-    /// replaced it.
+    /// Lets a later restore know that this cluster has replaced the saved one.
     async fn note_predecessors(&self, report: &mut Report<'_>) -> Result<()> {
         let args = self.request.args;
         let identity = &self.running.identity;
         let is_trial = args.dry_run || args.no_archives;
         let is_own = |it: &&Predecessor| identity.continues(&it.cluster);
-        let noted =
+        let recorded =
             |it: &Predecessor| Predecessor { is_partial: report.has_failures(), ..it.clone() };
         let all: Vec<_> =
-            self.source.predecessors.iter().filter(|it| !is_own(it)).map(noted).collect();
+            self.source.predecessors.iter().filter(|it| !is_own(it)).map(recorded).collect();
         if is_trial || all.is_empty() || identity.continues(&self.source.cluster) {
             return Ok(());
         }
@@ -212,7 +211,7 @@ impl<'a> Applier<'a> {
         // Backups have no settings, so nothing shows that this cluster goes on where that one did.
         let lacks_name = identity.name.is_none() && self.source.settings.is_none();
         if let Some(name) = self.source.cluster_name.as_deref().filter(|_| lacks_name) {
-            report.add(Doubt::new(Kind::Remark, settings::advise_name(name)));
+            report.add(Diagnostic::new(Kind::Remark, settings::advise_name(name)));
         }
 
         let body = json!({ "predecessors": all });
@@ -221,7 +220,7 @@ impl<'a> Applier<'a> {
                 "this cluster cannot note what it was restored from, so a later restore will ask \
                  which cluster is meant: {error:#}"
             );
-            report.add(Doubt::new(Kind::Surprise, text));
+            report.add(Diagnostic::new(Kind::Surprise, text));
         }
         Ok(())
     }
@@ -237,7 +236,7 @@ impl<'a> Applier<'a> {
         let ids: BTreeSet<_> = restored.iter().map(|(_, id)| *id).collect();
 
         let saved = self.source.saved.iter().map(|it| (it.name.as_str(), it.id));
-        let unsaved = self.source.unsaved.iter().map(|it| (it.doubt.about.as_str(), it.id));
+        let unsaved = self.source.unsaved.iter().map(|it| (it.diagnostic.about.as_str(), it.id));
         let mut failed: Vec<_> =
             saved.chain(unsaved).filter_map(|(name, id)| Some((name, id?))).collect();
         failed.retain(|(_, id)| !ids.contains(id));
@@ -245,17 +244,17 @@ impl<'a> Applier<'a> {
         match unless_interrupted(async { changes?.finish(&restored, &failed).await }).await {
             Ok(failures) => {
                 for (what, why) in failures {
-                    report.add(Doubt::about(what, Kind::Lacking, why));
+                    report.add(Diagnostic::about(what, Kind::Lacking, why));
                 }
             }
             Err(error) if is_interruption(&error) => return Err(error.context(SETTINGS)),
-            Err(error) => report.add(Doubt::of_error(SETTINGS, &error)),
+            Err(error) => report.add(Diagnostic::of_error(SETTINGS, &error)),
         }
         Ok(())
     }
 
     /// Names the databases that stay as they are.
-    fn note_unrestored(&self, back: &[&Saved], report: &mut Report<'_>) {
+    fn report_unrestored(&self, back: &[&Saved], report: &mut Report<'_>) {
         let all = DatabaseSet::all();
         let is_partial = self.request.args.only_missing;
         let Some(set) = self.request.set().or(is_partial.then_some(&all)) else { return };
@@ -268,6 +267,6 @@ impl<'a> Applier<'a> {
 
         let verb = if self.request.args.dry_run { "would be restored" } else { "restored" };
         let left = format!("{} left as they are: {}", names.len(), some_of(&names));
-        report.add(Doubt::new(Kind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
+        report.add(Diagnostic::new(Kind::Remark, format!("{set}: {} {verb}, {left}", back.len())));
     }
 }

@@ -17,13 +17,15 @@ use hyper::Method;
 use serde_json::Value as Json;
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{self, AsOf, Choice, Line, Plan, Scope, Survey, Unclear, show_time};
+use quire_backup::history::{
+    self, AsOf, Choice, Plan, Scope, Survey, Timeline, Unclear, show_time,
+};
 use quire_backup::{Place, listing};
 use quire_base::{DatabaseName, DatabaseSet};
 
 use super::Request;
 use super::backups::Lists;
-use super::doubts::{Doubt, Kind};
+use super::diagnostics::{Diagnostic, Kind};
 use super::running::{read_identity, written_names};
 use super::source::{End, Files, Saved, Source};
 use crate::api::answers::Archives;
@@ -35,56 +37,58 @@ use crate::backup::statuses::{SYSTEM, show_keep};
 /// Archives that are completed one by one.
 const COMPLETED_ALONE_MAX: usize = 20;
 
-const UNSEPARATED: &str = "this place fits several histories, and does not show all that each copy \
-    of the cluster has written or dropped: check each database with `quire history`";
+const UNSEPARATED: &str = "this destination fits several histories, and does not show all that \
+    each copy of the cluster has written or dropped: check each database with `quire history`";
 
-/// What the backups of a place have settled already. It stands for `--from-cluster` and `--line`.
+/// What the backups have settled already. It stands for `--from-cluster` and `--line`.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Settled<'a> {
     pub cluster: Option<&'a str>,
-    pub line: Option<&'a String>,
+    pub timeline: Option<&'a String>,
 }
 
 pub(super) async fn one(
     request: &Request<'_>,
     name: &DatabaseName,
     as_of: AsOf,
-    Settled { cluster, line }: Settled<'_>,
+    Settled { cluster, timeline }: Settled<'_>,
     keys: &Identities,
 ) -> Result<Source> {
     let args = request.args;
     let wanted = past::Request {
         database: name,
-        place: request.place,
+        destination: request.destination,
         as_of,
         from_cluster: cluster.or(args.from_cluster.as_deref()),
-        lines: line.map_or(&args.past.line, std::slice::from_ref),
+        timelines: timeline.map_or(&args.past.line, std::slice::from_ref),
         // A new cluster's own last version is seldom what an operator wants back.
-        is_own_meant: request.place.is_none() && as_of != AsOf::Latest,
+        is_own_meant: request.destination.is_none() && as_of != AsOf::Latest,
         accepts_off: true,
         keys,
     };
-    let past::Chosen { line, version, earlier, notes } = wanted.choose(&args.cluster.api()).await?;
+    let past::Chosen { timeline, version, earlier, notes } =
+        wanted.choose(&args.cluster.api()).await?;
 
-    let mut doubts: Vec<_> = notes.into_iter().map(|it| Doubt::new(Kind::Remark, it)).collect();
-    if request.place.is_some() && as_of == AsOf::Latest && !line.has_facts() {
+    let mut diagnostics: Vec<_> =
+        notes.into_iter().map(|it| Diagnostic::new(Kind::Remark, it)).collect();
+    if request.destination.is_some() && as_of == AsOf::Latest && !timeline.has_manifest() {
         let text = format!(
-            "this place has no list of that cluster's databases, so nothing shows whether it has \
-             lost later files of {name}"
+            "this destination has no list of that cluster's databases, so nothing shows whether it \
+             has lost later files of {name}"
         );
-        doubts.push(Doubt::new(Kind::NoList, text));
+        diagnostics.push(Diagnostic::new(Kind::NoList, text));
     }
 
-    let mut saved = saved_of(name, &line, version, as_of == AsOf::Latest, earlier);
+    let mut saved = saved_of(name, &timeline, version, as_of == AsOf::Latest, earlier);
     if request.target_of(name) != *name {
         saved.name = request.target_of(name);
         saved.lineage = None;
     }
     Ok(Source {
-        cluster: line.cluster().to_owned(),
-        cluster_name: line.cluster_name().map(str::to_owned),
+        cluster: timeline.cluster().to_owned(),
+        cluster_name: timeline.cluster_name().map(str::to_owned),
         saved: vec![saved],
-        doubts,
+        diagnostics,
         is_chosen: !args.past.line.is_empty(),
         ..Source::default()
     })
@@ -93,19 +97,23 @@ pub(super) async fn one(
 /// `is_end` is true if the version is the wanted one only because the archive has no later one.
 pub(super) fn saved_of(
     name: &DatabaseName,
-    line: &Line,
+    timeline: &Timeline,
     version: u64,
     is_end: bool,
     earlier: Option<String>,
 ) -> Saved {
-    let renamed = past::why_renamed(name.as_str(), line).map(|it| Doubt::new(Kind::Renamed, it));
-    let emptied = past::why_emptied(line).map(|it| Doubt::new(Kind::BeganEmpty, it));
-    let stale = line.why_stale().filter(|_| is_end).map(|why| {
-        Doubt::new(Kind::Ended, format!("{} may be outdated, because {why}", line.database()))
+    let renamed =
+        past::why_renamed(name.as_str(), timeline).map(|it| Diagnostic::new(Kind::Renamed, it));
+    let emptied = past::why_emptied(timeline).map(|it| Diagnostic::new(Kind::BeganEmpty, it));
+    let stale = timeline.why_stale().filter(|_| is_end).map(|why| {
+        Diagnostic::new(
+            Kind::Ended,
+            format!("{} may be outdated, because {why}", timeline.database()),
+        )
     });
-    let end = if line.is_dropped() {
+    let end = if timeline.is_dropped() {
         End::Dropped
-    } else if line.is_off() {
+    } else if timeline.is_off() {
         End::Off
     } else {
         End::Open
@@ -113,16 +121,16 @@ pub(super) fn saved_of(
 
     Saved {
         name: name.clone(),
-        cluster: Some(line.cluster().to_owned()),
-        id: Some(line.id()),
-        lineage: Some(line.lineage()),
+        cluster: Some(timeline.cluster().to_owned()),
+        id: Some(timeline.id()),
+        lineage: Some(timeline.lineage()),
         version,
-        digest: line.digest_of(version),
-        mark: format!("{}@{version}", line.name),
-        is_encrypted: line.is_encrypted(),
+        digest: timeline.digest_of(version),
+        mark: format!("{}@{version}", timeline.name),
+        is_encrypted: timeline.is_encrypted(),
         end: is_end.then_some(end),
-        doubts: [renamed, emptied, stale].into_iter().flatten().collect(),
-        files: Files::Line { line: Box::new(line.clone()), earlier },
+        diagnostics: [renamed, emptied, stale].into_iter().flatten().collect(),
+        files: Files::Timeline { timeline: Box::new(timeline.clone()), earlier },
     }
 }
 
@@ -133,14 +141,14 @@ struct Several<'a> {
     as_of: AsOf,
     /// With `--only-missing`: the databases that exist.
     existing: BTreeSet<String>,
-    place: Place,
+    destination: Place,
     /// After a fork, only the files of the chosen copy.
     survey: &'a Survey,
     plan: &'a Plan<'a>,
     /// False if the last leader has kept no list of the databases.
-    has_current_facts: bool,
-    /// The lines of the chosen cluster, by their databases.
-    lines: BTreeMap<u64, Vec<&'a Line>>,
+    has_current_manifest: bool,
+    /// The timelines of the chosen cluster, by their databases.
+    timelines: BTreeMap<u64, Vec<&'a Timeline>>,
 }
 
 /// `cluster` is that of [`Settled`].
@@ -165,32 +173,33 @@ async fn survey_several(
     );
     let args = request.args;
     let api = args.cluster.api();
-    let place = Place::parse(request.place.unwrap_or_default()).await?;
+    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
     let own = read_identity(&api).await?;
     let existing = if args.only_missing { written_names(request).await? } else { BTreeSet::new() };
     let scope = Scope {
         as_of,
         from_cluster: cluster.or(args.from_cluster.as_deref()),
         own: Some(&own.cluster),
-        lines: &args.past.line,
+        timelines: &args.past.line,
         allows_stale: request.accepts_stale(),
         may_continue: request.is_all() && !args.replace,
     };
     let explain = |error: anyhow::Error| {
         let error = if error.is::<Unclear>() { list_readings(error) } else { error };
-        anyhow!("{place}: {error:#}")
+        anyhow!("{destination}: {error:#}")
     };
 
     let is_completed = complete_archives(&api, request).await?;
-    let whole = Survey::read(&place, None).await?;
+    let whole = Survey::read(&destination, None).await?;
     // No live database is set back to a backup that the operator has not asked for.
     let takes_backups =
         |cluster: &str| as_of == AsOf::Latest && !(args.replace && own.continues(cluster));
-    if takes_backups("") && has_only_backups(request, &place, &whole).await? {
-        let mut source = super::backups::several(request, &place).await?;
+    if takes_backups("") && has_only_backups(request, &destination, &whole).await? {
+        let mut source = super::backups::several(request, &destination).await?;
         if takes_backups(&source.cluster) {
-            let text = format!("{place} has no current archive, so no users or settings come back");
-            source.doubts.push(Doubt::new(Kind::Remark, text));
+            let text =
+                format!("{destination} has no current archive, so no users or settings come back");
+            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
             return Ok(source);
         }
     }
@@ -198,7 +207,7 @@ async fn survey_several(
     // After a fork, all databases must come from one copy of the cluster.
     let copy = whole.copy_for(&scope).map_err(explain)?;
     let of_copy = match &copy {
-        Some(copy) => Some(whole.read_copy(&place, copy).await?),
+        Some(copy) => Some(whole.read_copy(&destination, copy).await?),
         None => None,
     };
     let survey = of_copy.as_ref().unwrap_or(&whole);
@@ -208,7 +217,7 @@ async fn survey_several(
 
     let mut source = Source {
         cluster: plan.cluster.clone(),
-        cluster_name: survey.facts.get(&plan.cluster).and_then(|it| it.name.clone()),
+        cluster_name: survey.manifests.get(&plan.cluster).and_then(|it| it.name.clone()),
         predecessors: whole.predecessors(&plan.cluster),
         // After a fork, the running cluster may be the other copy.
         is_completed: is_completed && own.cluster == plan.cluster && copy.is_none(),
@@ -220,38 +229,51 @@ async fn survey_several(
             let verb = if Arc::ptr_eq(other, copy) { "took" } else { "passed over" };
             let text =
                 format!("{verb} --line {}: {}", other.copy_name(), whole.describe_copy(other));
-            source.doubts.push(Doubt::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
         }
     }
 
-    let mut lines: BTreeMap<u64, Vec<&Line>> = BTreeMap::new();
-    for line in survey.lines.iter().filter(|it| it.cluster() == plan.cluster) {
-        lines.entry(line.id()).or_default().push(line);
+    let mut timelines: BTreeMap<u64, Vec<&Timeline>> = BTreeMap::new();
+    for timeline in survey.lines.iter().filter(|it| it.cluster() == plan.cluster) {
+        timelines.entry(timeline.id()).or_default().push(timeline);
     }
-    let has_current_facts = survey.has_current_facts(&plan.cluster);
+    let has_current_manifest = survey.has_current_manifest(&plan.cluster);
     let plan = &plan;
-    let several =
-        Several { request, keys, as_of, existing, place, survey, plan, has_current_facts, lines };
+    let several = Several {
+        request,
+        keys,
+        as_of,
+        existing,
+        destination,
+        survey,
+        plan,
+        has_current_manifest,
+        timelines,
+    };
     // Either side of a fork may have made a backup.
     let takes_backups = takes_backups(&plan.cluster) && !source.is_chosen;
     several.fill(&mut source, takes_backups).await?;
     Ok(source)
 }
 
-/// True if the place has no archive, or if all were turned off before a run of backups that covers
-/// the request.
-async fn has_only_backups(request: &Request<'_>, place: &Place, survey: &Survey) -> Result<bool> {
+/// True if the destination has no archive, or if all were turned off before a run of backups that
+/// covers the request.
+async fn has_only_backups(
+    request: &Request<'_>,
+    destination: &Place,
+    survey: &Survey,
+) -> Result<bool> {
     if survey.is_empty() {
-        return Ok(!listing::databases(place).await?.is_empty());
+        return Ok(!listing::databases(destination).await?.is_empty());
     }
     let mut heirs = survey.lines.iter().map(|it| survey.last_heir(it.cluster()));
     let last = heirs.next().filter(|first| heirs.all(|it| it == *first));
-    let facts = last.and_then(|it| survey.facts.get(it)).filter(|it| it.archived.is_empty());
-    let Some(facts) = facts.filter(|_| !request.accepts_stale()) else { return Ok(false) };
+    let manifest = last.and_then(|it| survey.manifests.get(it)).filter(|it| it.archived.is_empty());
+    let Some(manifest) = manifest.filter(|_| !request.accepts_stale()) else { return Ok(false) };
 
-    let lists = Lists::read(place).await.unwrap_or_default();
-    let list = lists.covering(&facts.cluster, request.set().map_or("", DatabaseSet::prefix));
-    Ok(list.is_some_and(|it| it.inventory.log_index + 1 >= facts.next_index))
+    let lists = Lists::read(destination).await.unwrap_or_default();
+    let list = lists.covering(&manifest.cluster, request.set().map_or("", DatabaseSet::prefix));
+    Ok(list.is_some_and(|it| it.inventory.log_index + 1 >= manifest.next_index))
 }
 
 /// If the running cluster archives here, it first completes its archives. They may lack the last
@@ -259,11 +281,11 @@ async fn has_only_backups(request: &Request<'_>, place: &Place, survey: &Survey)
 /// it has done that.
 async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
     let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(false) };
-    let place = [request.place.unwrap_or_default().to_owned()];
+    let given = [request.destination.unwrap_or_default().to_owned()];
     let mut here = BTreeSet::new();
     let destinations = BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination));
     for destination in &destinations {
-        if is_among(destination, &place).await {
+        if is_among(destination, &given).await {
             here.insert(*destination);
         }
     }
@@ -274,7 +296,7 @@ async fn complete_archives(api: &Api, request: &Request<'_>) -> Result<bool> {
     let is_sound = !live.is_empty() && live.iter().all(|it| it.error.is_none());
     live.retain(|it| it.error.is_none());
 
-    // One request is much faster for many, but it would also wait for other places.
+    // One request is much faster for many, but it would also wait for other destinations.
     if live.len() > COMPLETED_ALONE_MAX
         && here.len() == destinations.len()
         && api.call(Method::POST, "/archives", Json::Null).await.is_ok()
@@ -299,19 +321,20 @@ impl Several<'_> {
         self.plan.targets.iter().filter(|(name, _)| self.wants(name)).map(|(name, it)| (*name, it))
     }
 
-    fn lines_of(&self, id: u64) -> &[&Line] {
-        self.lines.get(&id).map_or(&[], Vec::as_slice)
+    fn timelines_of(&self, id: u64) -> &[&Timeline] {
+        self.timelines.get(&id).map_or(&[], Vec::as_slice)
     }
 
     async fn fill(&self, source: &mut Source, takes_backups: bool) -> Result<()> {
-        self.note_unused(&mut source.doubts);
+        self.report_unused(&mut source.diagnostics);
         let archived = self.read_settings(source).await;
         for (name, choice) in self.targets() {
-            let Choice { line, version, .. } = *choice;
-            let earlier = past::earlier_flags(line, self.lines_of(line.id()).iter().copied());
+            let Choice { timeline, version, .. } = *choice;
+            let earlier =
+                past::earlier_flags(timeline, self.timelines_of(timeline.id()).iter().copied());
             let name = DatabaseName::new(name)?;
-            let mut saved = saved_of(&name, line, version, choice.is_open_end(), earlier);
-            saved.doubts.extend(self.doubt_if_off(&name, choice, archived.as_ref()));
+            let mut saved = saved_of(&name, timeline, version, choice.is_open_end(), earlier);
+            saved.diagnostics.extend(self.diagnose_if_off(&name, choice, archived.as_ref()));
             source.saved.push(saved);
         }
 
@@ -319,12 +342,12 @@ impl Several<'_> {
         let passed_on =
             if takes_backups { self.add_backups(source).await? } else { BTreeSet::new() };
         source.kept = self.find_kept();
-        self.note_ends(source, archived.as_ref());
+        self.report_ends(source, archived.as_ref());
         source.known_ids = self.known_ids();
         let system = self.plan.targets.get(SYSTEM);
-        if !source.is_chosen && system.is_some_and(|it| it.line.is_fork()) {
+        if !source.is_chosen && system.is_some_and(|it| it.timeline.is_fork()) {
             let about = "the chosen side of the fork";
-            source.doubts.push(Doubt::about(about, Kind::Lacking, UNSEPARATED));
+            source.diagnostics.push(Diagnostic::about(about, Kind::Lacking, UNSEPARATED));
         }
         if let Some(archived) = archived.filter(|_| self.request.is_all()) {
             self.add_settings(source, archived, passed_on).await;
@@ -332,43 +355,48 @@ impl Several<'_> {
         Ok(())
     }
 
-    /// Names the clusters and the lines that the restore does not use.
-    fn note_unused(&self, doubts: &mut Vec<Doubt>) {
+    /// Names the clusters and the timelines that the restore does not use.
+    fn report_unused(&self, diagnostics: &mut Vec<Diagnostic>) {
         let Several { survey, plan, .. } = self;
-        doubts.push(Doubt::new(Kind::Remark, format!("taking the archives of {}", plan.title)));
-        let mut clusters: Vec<&str> = survey.lines.iter().map(Line::cluster).collect();
+        diagnostics
+            .push(Diagnostic::new(Kind::Remark, format!("taking the archives of {}", plan.title)));
+        let mut clusters: Vec<&str> = survey.lines.iter().map(Timeline::cluster).collect();
         clusters.dedup();
         for cluster in clusters.into_iter().filter(|it| *it != plan.cluster) {
             let text = format!(
                 "passed over --from-cluster {cluster}: {}",
                 survey.describe_cluster(cluster)
             );
-            doubts.push(Doubt::new(Kind::PassedCluster, text));
+            diagnostics.push(Diagnostic::new(Kind::PassedCluster, text));
         }
 
         // The newest is most likely the one that an operator misses.
-        for (line, why) in plan.absent.iter().rev() {
-            let what = line.describe();
-            let text =
-                format!("--line {} is left out, because that database {why}: {what}", line.name);
-            doubts.push(Doubt::new(Kind::LeftOut, text));
+        for (timeline, why) in plan.absent.iter().rev() {
+            let what = timeline.describe();
+            let text = format!(
+                "--line {} is left out, because that database {why}: {what}",
+                timeline.name
+            );
+            diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
         }
         for (_, choice) in self.targets() {
-            let others = self.lines_of(choice.line.id()).iter();
-            for line in others.filter(|it| it.name != choice.line.name) {
-                doubts.push(Doubt::new(Kind::PassedLine, past::passed_over(line)));
+            let others = self.timelines_of(choice.timeline.id()).iter();
+            for timeline in others.filter(|it| it.name != choice.timeline.name) {
+                diagnostics
+                    .push(Diagnostic::new(Kind::PassedTimeline, past::passed_over(timeline)));
             }
         }
     }
 
     /// Says where the archives end, if later commits may be missing.
-    fn note_ends(&self, source: &mut Source, archived: Option<&Archived>) {
-        let is_open = |line: &&Line| !line.is_dropped() && line.why_stale().is_none();
-        let ends = self.targets().filter(|(_, it)| it.is_open_end()).map(|(_, it)| it.line);
-        let last = ends.filter(is_open).max_by_key(|line| line.end_ms());
+    fn report_ends(&self, source: &mut Source, archived: Option<&Archived>) {
+        let is_open =
+            |timeline: &&Timeline| !timeline.is_dropped() && timeline.why_stale().is_none();
+        let ends = self.targets().filter(|(_, it)| it.is_open_end()).map(|(_, it)| it.timeline);
+        let last = ends.filter(is_open).max_by_key(|timeline| timeline.end_ms());
         let Some(last) = last.filter(|_| !source.is_completed) else { return };
 
-        let end_ms = self.lines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
+        let end_ms = self.timelines.values().flatten().map(|it| it.end_ms()).max().unwrap_or(0);
         let interval = self.targets().filter_map(|(name, _)| archived?.interval_of(name)).max();
         let mut text = format!(
             "the archives end at {}. No running cluster has confirmed that, so later commits may \
@@ -380,16 +408,17 @@ impl Several<'_> {
         } else if let Some(seconds) = interval.filter(|seconds| *seconds > 1) {
             text += &format!(", and those of the {} before", show_keep(seconds));
         }
-        source.doubts.push(Doubt::new(Kind::Remark, text));
+        source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
     }
 
     /// Returns the saved databases that `--only-missing` has kept out of the plan.
     fn find_kept(&self) -> Vec<(String, u64)> {
-        let facts = self.survey.facts.get(&self.plan.cluster);
-        let mut known = Vec::from_iter(facts.into_iter().flat_map(|it| &it.databases));
+        let manifest = self.survey.manifests.get(&self.plan.cluster);
+        let mut known = Vec::from_iter(manifest.into_iter().flat_map(|it| &it.databases));
         known.retain(|it| {
             let is_skipped = self.request.covers(&it.name) && self.existing.contains(&it.name);
-            let is_saved = self.lines_of(it.id).iter().any(|line| line.last_version() > 0);
+            let is_saved =
+                self.timelines_of(it.id).iter().any(|timeline| timeline.last_version() > 0);
             is_skipped
                 && it.until_ms.is_none()
                 && (is_saved || !it.is_empty && it.keep_ms.is_some())
@@ -399,10 +428,10 @@ impl Several<'_> {
 
     /// A database that the list lacks was made after the list was written.
     fn known_ids(&self) -> Option<BTreeSet<u64>> {
-        let facts = self.survey.facts.get(&self.plan.cluster)?;
-        if matches!(self.as_of, AsOf::Time(ms) if ms <= facts.written_ms) {
+        let manifest = self.survey.manifests.get(&self.plan.cluster)?;
+        if matches!(self.as_of, AsOf::Time(ms) if ms <= manifest.written_ms) {
             return None;
         }
-        Some(facts.databases.iter().map(|it| it.id).chain(self.plan.ids()).collect())
+        Some(manifest.databases.iter().map(|it| it.id).chain(self.plan.ids()).collect())
     }
 }

@@ -11,13 +11,13 @@ use anyhow::{Result, anyhow, bail, ensure};
 use futures::{StreamExt as _, stream};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Line, Survey};
+use quire_backup::history::{Survey, Timeline};
 use quire_backup::listing::Backup;
 use quire_backup::{BackupReader, Header, Place, listing};
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::Request;
-use super::doubts::{Doubt, Kind};
+use super::diagnostics::{Diagnostic, Kind};
 use super::source::{Files, Saved, Source, Unsaved};
 use crate::api::answers::Identity;
 use crate::backup::backups::{LAYOUT, names_file};
@@ -33,26 +33,26 @@ pub(super) async fn one(
     name: &DatabaseName,
     keys: &Identities,
 ) -> Result<Source> {
-    let text = request.place.unwrap_or_default();
-    let place = Place::parse(text).await?;
+    let text = request.destination.unwrap_or_default();
+    let destination = Place::parse(text).await?;
     // The key of a bucket may be valid only below the prefix. So the listing comes first there.
-    let is_local = matches!(place, Place::Local { .. });
-    if names_file(text) || is_local && place.size().await?.is_some() {
-        return read_file(request, name, place, keys).await;
+    let is_local = matches!(destination, Place::Local { .. });
+    if names_file(text) || is_local && destination.size().await?.is_some() {
+        return read_file(request, name, destination, keys).await;
     }
 
-    let found = match Candidates::find(&place, name.clone()).await {
+    let found = match Candidates::find(&destination, name.clone()).await {
         Ok(Some(found)) => found,
-        _ if place.size().await.is_ok_and(|size| size.is_some()) => {
-            return read_file(request, name, place, keys).await;
+        _ if destination.size().await.is_ok_and(|size| size.is_some()) => {
+            return read_file(request, name, destination, keys).await;
         }
         Ok(None) => bail!(
-            "there is no backup of {name} in {place}: {LAYOUT}, or a backup's file to restore it \
-             under another name; a continuous archive needs --as-of"
+            "there is no backup of {name} in {destination}: {LAYOUT}, or a backup's file to \
+             restore it under another name; a continuous archive needs --as-of"
         ),
         Err(error) => return Err(error),
     };
-    choose(request, &place, vec![found], &Lists::default()).await
+    choose(request, &destination, vec![found], &Lists::default()).await
 }
 
 async fn read_file(
@@ -68,16 +68,16 @@ async fn read_file(
         ensure!(is_asked, "{file} is a backup of the cluster {of}, not of {asked}");
     }
 
-    let mut doubts = Vec::new();
+    let mut diagnostics = Vec::new();
     if request.args.into.is_none() && database != name.as_str() {
         let text = format!("{file} is a backup of the database {database:?}");
-        doubts.push(Doubt::new(Kind::Remark, text));
+        diagnostics.push(Diagnostic::new(Kind::Remark, text));
     }
     Ok(Source {
         cluster: cluster.clone().unwrap_or_default(),
         cluster_name: cluster_name.clone(),
         saved: vec![Saved::of_backup(request.target_of(name), file, header, reader.is_encrypted())],
-        doubts,
+        diagnostics,
         is_chosen: true,
         ..Source::default()
     })
@@ -86,11 +86,11 @@ async fn read_file(
 /// Reads the headers under each name that the command covers. Also returns why some cannot be listed.
 pub(super) async fn find_all(
     request: &Request<'_>,
-    place: &Place,
-) -> Result<(Vec<Candidates>, Vec<Doubt>)> {
-    let mut names = listing::databases(place).await?;
+    destination: &Place,
+) -> Result<(Vec<Candidates>, Vec<Diagnostic>)> {
+    let mut names = listing::databases(destination).await?;
     names.retain(|name| request.covers(name.as_str()));
-    let searches = stream::iter(names.clone()).map(|name| Candidates::find(place, name));
+    let searches = stream::iter(names.clone()).map(|name| Candidates::find(destination, name));
     let results: Vec<_> = searches.buffered(AT_ONCE).collect().await;
 
     let mut found = Vec::new();
@@ -98,7 +98,9 @@ pub(super) async fn find_all(
     for (name, result) in names.into_iter().zip(results) {
         match result {
             Ok(candidates) => found.extend(candidates),
-            Err(error) => unlisted.push(Doubt::about(name, Kind::Lacking, format!("{error:#}"))),
+            Err(error) => {
+                unlisted.push(Diagnostic::about(name, Kind::Lacking, format!("{error:#}")))
+            }
         }
     }
     Ok((found, unlisted))
@@ -121,36 +123,37 @@ pub(super) fn newest_by_id<'a>(
     all.into_iter().filter_map(|it| Some((it.1.header.database_id?, it))).collect()
 }
 
-/// True when another cluster has made this backup, which may have gone on from the end of `line`.
-pub(super) fn may_succeed(backup: &Backup, header: &Header, line: &Line) -> bool {
+/// True when another cluster made this backup, which may have gone on from the end of `timeline`.
+pub(super) fn may_succeed(backup: &Backup, header: &Header, timeline: &Timeline) -> bool {
     let is_namesake =
-        header.cluster_name.as_deref().is_some_and(|it| line.cluster_name() == Some(it));
-    let is_heir = header.restored_from.iter().any(|it| it.cluster == line.cluster());
+        header.cluster_name.as_deref().is_some_and(|it| timeline.cluster_name() == Some(it));
+    let is_heir = header.restored_from.iter().any(|it| it.cluster == timeline.cluster());
     // Only clocks can order the files of two clusters.
-    header.cluster.as_deref() != Some(line.cluster())
+    header.cluster.as_deref() != Some(timeline.cluster())
         && (is_namesake || (is_heir && header.cluster_name.is_none()))
-        && header.database == line.database()
-        && backup.taken > UNIX_EPOCH + Duration::from_millis(line.end_ms())
-        && !line.ends_with(header.digest)
+        && header.database == timeline.database()
+        && backup.taken > UNIX_EPOCH + Duration::from_millis(timeline.end_ms())
+        && !timeline.ends_with(header.digest)
 }
 
 /// Finds the newest backup of each database. Fails if the operator must choose a cluster first.
-pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Source> {
-    let lists = Lists::read(place).await?;
-    let (found, mut unlisted) = find_all(request, place).await?;
+pub(super) async fn several(request: &Request<'_>, destination: &Place) -> Result<Source> {
+    let lists = Lists::read(destination).await?;
+    let (found, mut unlisted) = find_all(request, destination).await?;
     if found.is_empty() {
         let of = request.set().filter(|it| !it.is_all()).map(|it| format!(" of {it}"));
         return Err(match unlisted.first() {
-            Some(doubt) => anyhow!("{doubt}"),
+            Some(diagnostic) => anyhow!("{diagnostic}"),
             None => anyhow!(
-                "there are no backups{} in {place}: {LAYOUT}; a continuous archive needs --as-of",
+                "there are no backups{} in {destination}: {LAYOUT}; a continuous archive needs \
+                 --as-of",
                 of.unwrap_or_default()
             ),
         });
     }
 
-    let mut source = choose(request, place, found, &lists).await?;
-    if let Place::Local { path, .. } = place {
+    let mut source = choose(request, destination, found, &lists).await?;
+    if let Place::Local { path, .. } = destination {
         unlisted.extend(find_emptied(request, path)?);
     }
     source.unsaved.extend(unlisted.into_iter().map(Unsaved::of));
@@ -158,7 +161,7 @@ pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Sour
     // The lists show which databases, or which later versions, have lost their backups.
     let headers = source.saved.iter().filter_map(|it| match &it.files {
         Files::Backup { header, .. } => Some((it.name.to_string(), header.clone())),
-        Files::Line { .. } => None,
+        Files::Timeline { .. } => None,
     });
     let holders = BTreeMap::from_iter(headers);
     lists.add_lacking(request, &mut source, |list, listed| {
@@ -169,30 +172,30 @@ pub(super) async fn several(request: &Request<'_>, place: &Place) -> Result<Sour
     });
     source.listed_by_others = lists.of_others(&source.cluster);
     let last_list = lists.of(&source.cluster).next_back();
-    for destination in last_list.iter().flat_map(|it| &it.inventory.archived_to) {
-        if !is_among(destination, &[place.to_string()]).await {
+    for elsewhere in last_list.iter().flat_map(|it| &it.inventory.archived_to) {
+        if !is_among(elsewhere, &[destination.to_string()]).await {
             let text = format!(
-                "that cluster also archived to {destination}, which may have later commits: \
+                "that cluster also archived to {elsewhere}, which may have later commits: \
                  restore from there with --as-of latest"
             );
-            source.doubts.push(Doubt::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
         }
     }
     // A predecessor's backup must not stand for a database whose own backups are lost.
-    let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.doubt.about.clone()));
+    let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.diagnostic.about.clone()));
     source.saved.retain(|it| !failed.contains(it.name.as_str()));
 
     let is_all_gone = source.saved.is_empty() && source.unsaved.is_empty();
-    if is_all_gone && source.doubts.iter().any(|it| it.kind == Kind::LeftOut) {
+    if is_all_gone && source.diagnostics.iter().any(|it| it.kind == Kind::LeftOut) {
         let text = "all were dropped before the last run of backups: restore each by its name";
-        source.doubts.push(Doubt::about("the databases", Kind::Lacking, text));
+        source.diagnostics.push(Diagnostic::about("the databases", Kind::Lacking, text));
     }
     Ok(source)
 }
 
 async fn choose(
     request: &Request<'_>,
-    place: &Place,
+    destination: &Place,
     found: Vec<Candidates>,
     lists: &Lists,
 ) -> Result<Source> {
@@ -201,12 +204,12 @@ async fn choose(
         Some(_) => Identity::read(&request.args.cluster.api()).await.ok(),
         None => None,
     };
-    choice::choose(request, place, found, lists, Asked { cluster, own: own.as_ref() })
+    choice::choose(request, destination, found, lists, Asked { cluster, own: own.as_ref() })
 }
 
 /// Finds the databases of which only an empty directory is left, or a link to a missing one.
-fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Doubt>> {
-    let mut doubts = Vec::new();
+fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Diagnostic>> {
+    let mut diagnostics = Vec::new();
     for entry in backups.read_dir()? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -214,36 +217,39 @@ fn find_emptied(request: &Request<'_>, backups: &Path) -> Result<Vec<Doubt>> {
         let is_empty = path.read_dir().is_ok_and(|mut files| files.next().is_none());
         if request.covers(&name) && (is_empty || path.is_symlink() && !path.exists()) {
             let text = format!("{} has no backup: remove it if you expect none", path.display());
-            doubts.push(Doubt::about(name, Kind::Lacking, text));
+            diagnostics.push(Diagnostic::about(name, Kind::Lacking, text));
         }
     }
-    Ok(doubts)
+    Ok(diagnostics)
 }
 
-/// The archives in a place list all databases of their cluster. Adds each one without a backup.
+/// The manifest lists all databases of its cluster. Adds each one without a backup.
 pub(super) fn add_without_backup(request: &Request<'_>, source: &mut Source, survey: &Survey) {
-    let Some(facts) = survey.facts.get(&source.cluster) else { return };
+    let Some(manifest) = survey.manifests.get(&source.cluster) else { return };
     let saved = source.saved.iter().map(|it| it.name.to_string());
     let settled: BTreeSet<String> =
-        saved.chain(source.unsaved.iter().map(|it| it.doubt.about.clone())).collect();
+        saved.chain(source.unsaved.iter().map(|it| it.diagnostic.about.clone())).collect();
 
-    for known in facts.databases.iter().filter(|it| it.until_ms.is_none()) {
+    for known in manifest.databases.iter().filter(|it| it.until_ms.is_none()) {
         let name = &known.name;
         if !request.covers(name) || settled.contains(name) {
             continue;
         }
-        let (kind, text) = if facts.archived.contains_key(&known.id) {
+        let (kind, text) = if manifest.archived.contains_key(&known.id) {
             (Kind::Lacking, "it has no backup, but an archive: use `--as-of latest`")
         } else if known.is_empty {
             (Kind::NotKept, "it is not restored, because it was never written")
         } else {
-            (Kind::Unarchived, "this place has no file of it (--allow-unarchived accepts that)")
+            (
+                Kind::Unarchived,
+                "this destination has no file of it (--allow-unarchived accepts that)",
+            )
         };
-        let doubt = Doubt::about(name, kind, text);
+        let diagnostic = Diagnostic::about(name, kind, text);
         source.unsaved.push(Unsaved {
             id: Some(known.id),
             may_stay: !known.is_empty,
-            ..Unsaved::of(doubt)
+            ..Unsaved::of(diagnostic)
         });
     }
 }

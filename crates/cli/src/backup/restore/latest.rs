@@ -1,5 +1,5 @@
-//! Chooses between the archives and the backups of one place. A schedule can go on while an archive
-//! is off or fails, and an archive usually has the commits since the last backup.
+//! Chooses between the archives and the backups of one destination. A schedule can go on while an
+//! archive is off or fails, and an archive usually has the commits since the last backup.
 //!
 //! A missing database gets the later of the two. A file, a time, a version, `--into`, and the
 //! replacement of a live database get what the command names: they are how an operator goes back.
@@ -9,13 +9,13 @@
 use anyhow::{Context as _, Result};
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{AsOf, Line, Origin, Survey};
+use quire_backup::history::{AsOf, Origin, Survey, Timeline};
 use quire_backup::listing::{self, Found};
 use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
 
 use super::archives::Settled;
-use super::doubts::{Doubt, Kind};
+use super::diagnostics::{Diagnostic, Kind};
 use super::running::{read_identity, written_names};
 use super::source::{Files, Saved, Source};
 use super::{Extent, Request, archives, backups};
@@ -42,35 +42,35 @@ async fn wants_latest(request: &Request<'_>, cluster: &str, name: &DatabaseName)
     Ok(!is_own || !written_names(request).await?.contains(name.as_str()))
 }
 
-/// True when `line` has a later state of the name than `backup` has.
-fn outruns(line: &Line, backup: &Header) -> bool {
+/// True when `timeline` has a later state of the name than `backup` has.
+fn outruns(timeline: &Timeline, backup: &Header) -> bool {
     let Some((cluster, id)) = backup.cluster.as_deref().zip(backup.database_id) else {
         return false;
     };
-    if line.cluster() != cluster {
-        return line.is_heir_of(cluster);
+    if timeline.cluster() != cluster {
+        return timeline.is_heir_of(cluster);
     }
-    if line.id() == id {
-        return line.last_version() > backup.version;
+    if timeline.id() == id {
+        return timeline.last_version() > backup.version;
     }
-    let is_later = match line.end_index().zip(backup.log_index) {
-        Some((of_line, of_backup)) => of_line > of_backup,
-        None => line.id() > id,
+    let is_later = match timeline.end_index().zip(backup.log_index) {
+        Some((of_timeline, of_backup)) => of_timeline > of_backup,
+        None => timeline.id() > id,
     };
-    is_later && line.database() == backup.database && line.last_version() > 0
+    is_later && timeline.database() == backup.database && timeline.last_version() > 0
 }
 
 /// True when `backup` has all that the archives know of its name, and no archive goes on with it.
 fn stands_alone(backup: &Header, survey: &Survey) -> bool {
-    let is_passed = |line: &Line| {
-        let goes_on = Some(line.id()) == backup.database_id && line.why_stale().is_none();
-        Some(line.cluster()) == backup.cluster.as_deref()
-            && !(goes_on || line.is_fork() || outruns(line, backup))
+    let is_passed = |timeline: &Timeline| {
+        let goes_on = Some(timeline.id()) == backup.database_id && timeline.why_stale().is_none();
+        Some(timeline.cluster()) == backup.cluster.as_deref()
+            && !(goes_on || timeline.is_fork() || outruns(timeline, backup))
     };
-    let facts = backup.cluster.as_ref().and_then(|cluster| survey.facts.get(cluster));
-    let is_outdated = facts.zip(backup.database_id).is_some_and(|(facts, id)| {
-        let mut holders = facts.databases.iter().filter(|it| it.name == backup.database);
-        facts.archived.get(&id).is_some_and(|version| *version > backup.version)
+    let manifest = backup.cluster.as_ref().and_then(|cluster| survey.manifests.get(cluster));
+    let is_outdated = manifest.zip(backup.database_id).is_some_and(|(manifest, id)| {
+        let mut holders = manifest.databases.iter().filter(|it| it.name == backup.database);
+        manifest.archived.get(&id).is_some_and(|version| *version > backup.version)
             || holders.any(|it| it.id > id && it.until_ms.is_none() && !it.is_empty)
     });
     survey.lines.iter().all(is_passed) && survey.unread_directories.is_empty() && !is_outdated
@@ -82,34 +82,37 @@ async fn one_from_archive(
     keys: &Identities,
 ) -> Result<Source> {
     let from_archive = || archives::one(request, name, AsOf::Latest, Settled::default(), keys);
-    let Some(place) = request.place.filter(|_| request.args.past.line.is_empty()) else {
+    let Some(destination) = request.destination.filter(|_| request.args.past.line.is_empty())
+    else {
         return from_archive().await;
     };
-    let place = Place::parse(place).await?;
+    let destination = Place::parse(destination).await?;
     // A backup that cannot be read never stops the restore of an archive.
-    let found = listing::survey(&place, name).await.unwrap_or_default();
+    let found = listing::survey(&destination, name).await.unwrap_or_default();
     if let Some(Found { header: Ok(newest), .. }) = found.last()
-        && stands_alone(newest, &Survey::read_one(&place, name.as_str(), &[]).await?)
+        && stands_alone(newest, &Survey::read_one(&destination, name.as_str(), &[]).await?)
         && wants_latest(request, newest.cluster_or_unnamed(), name).await?
     {
         return backups::one(request, name, keys).await;
     }
 
     let mut source = from_archive().await?;
-    let Some(line) = source.saved.first().and_then(Saved::line).cloned() else { return Ok(source) };
+    let Some(timeline) = source.saved.first().and_then(Saved::timeline).cloned() else {
+        return Ok(source);
+    };
     let readable = || found.iter().filter_map(|it| Some((&it.backup, it.header.as_ref().ok()?)));
-    if let Some((backup, _)) = readable().rfind(|it| backups::may_succeed(it.0, it.1, &line)) {
+    if let Some((backup, _)) = readable().rfind(|it| backups::may_succeed(it.0, it.1, &timeline)) {
         let text = format!("another cluster has made the later backup {}", backup.file);
-        source.doubts.push(Doubt::new(Kind::LaterBackup, text));
+        source.diagnostics.push(Diagnostic::new(Kind::LaterBackup, text));
     }
 
-    let later = readable().filter(|(_, header)| line.is_continued_by(header));
+    let later = readable().filter(|(_, header)| timeline.is_continued_by(header));
     if let Some((backup, header)) = later.max_by_key(|(_, header)| header.version) {
-        if wants_latest(request, line.cluster(), name).await? {
+        if wants_latest(request, timeline.cluster(), name).await? {
             source.saved = vec![Saved::of_listed(name.clone(), backup, header)];
         } else {
             let text = format!("the backup {} is later than the archive", backup.file);
-            source.doubts.push(Doubt::new(Kind::Remark, text));
+            source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
         }
     }
     Ok(source)
@@ -128,25 +131,29 @@ async fn one_from_backups(
         return Ok(source);
     }
 
-    let place = Place::parse(request.place.unwrap_or_default()).await?;
+    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
     // The key of a bucket may not reach the archives.
-    let survey = Survey::read_one(&place, name.as_str(), &[]).await.unwrap_or_default();
+    let survey = Survey::read_one(&destination, name.as_str(), &[]).await.unwrap_or_default();
     let cluster = heir_of(request, &survey, header.cluster_or_unnamed());
-    if !survey.lines.iter().any(|line| line.cluster() == cluster && outruns(line, header))
+    if !survey
+        .lines
+        .iter()
+        .any(|timeline| timeline.cluster() == cluster && outruns(timeline, header))
         || !wants_latest(request, cluster, name).await?
     {
         return Ok(source);
     }
-    let line = continuation(&survey, cluster, header).map(|it| &it.name);
-    archives::one(request, name, AsOf::Latest, Settled { cluster: Some(cluster), line }, keys).await.context(
+    let timeline = continuation(&survey, cluster, header).map(|it| &it.name);
+    let settled = Settled { cluster: Some(cluster), timeline };
+    archives::one(request, name, AsOf::Latest, settled, keys).await.context(
         "the archive has later commits than the backups: choose with --as-of, or name the file of \
          a backup",
     )
 }
 
-/// Returns the line that goes on from `backup`, unless a client has written another database of its
-/// name since. An empty one is no rival, because any client creates it after a drop.
-fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Option<&'a Line> {
+/// Returns the timeline that goes on from `backup`, unless a client has written another database of
+/// its name since. An empty one is no rival, because any client creates it after a drop.
+fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Option<&'a Timeline> {
     let written = survey.lines.iter().filter(|it| it.cluster() == cluster && it.last_version() > 0);
     let last = written.max_by_key(|it| (it.id(), it.last_version()))?;
     let is_same =
@@ -156,9 +163,9 @@ fn continuation<'a>(survey: &'a Survey, cluster: &str, backup: &Header) -> Optio
 }
 
 async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Result<Source> {
-    let place = Place::parse(request.place.unwrap_or_default()).await?;
-    let mut source = backups::several(request, &place).await?;
-    let survey = Survey::read(&place, None).await.unwrap_or_default();
+    let destination = Place::parse(request.destination.unwrap_or_default()).await?;
+    let mut source = backups::several(request, &destination).await?;
+    let survey = Survey::read(&destination, None).await.unwrap_or_default();
     if request.args.allow_stale || survey.is_empty() {
         backups::add_without_backup(request, &mut source, &survey);
         return Ok(source);
@@ -166,7 +173,7 @@ async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Resul
 
     let cluster = heir_of(request, &survey, &source.cluster);
     let is_own = read_identity(&request.args.cluster.api()).await?.continues(cluster);
-    if !is_own && survey.lines.iter().any(|line| line.cluster() == cluster) {
+    if !is_own && survey.lines.iter().any(|timeline| timeline.cluster() == cluster) {
         return archives::several(request, AsOf::Latest, Some(cluster), keys).await.context(
             "the archives may have later commits than the backups: choose with --as-of, or give \
              --allow-stale to take only the backups",
@@ -177,12 +184,12 @@ async fn several_from_backups(request: &Request<'_>, keys: &Identities) -> Resul
     let written = written_names(request).await?;
     for saved in source.saved.iter_mut().filter(|it| !is_own || !written.contains(it.name.as_str()))
     {
-        let is_later = |line: &&Line| {
-            (Some(line.cluster()), Some(line.id())) == (saved.cluster.as_deref(), saved.id)
-                && line.last_version() > saved.version
+        let is_later = |timeline: &&Timeline| {
+            (Some(timeline.cluster()), Some(timeline.id())) == (saved.cluster.as_deref(), saved.id)
+                && timeline.last_version() > saved.version
         };
-        if let Some(line) = survey.lines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
-            *saved = archives::saved_of(&saved.name, line, line.last_version(), true, None);
+        if let Some(timeline) = survey.lines.iter().rfind(is_later).filter(|it| it.is_unforked()) {
+            *saved = archives::saved_of(&saved.name, timeline, timeline.last_version(), true, None);
         }
     }
     backups::add_without_backup(request, &mut source, &survey);

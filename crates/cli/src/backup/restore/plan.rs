@@ -1,5 +1,5 @@
-//! Compares what a place has with the running cluster, and decides what a restore does. No function
-//! here reads or changes anything.
+//! Compares what a destination has with the running cluster, and decides what a restore does. No
+//! function here reads or changes anything.
 //!
 //! *Invariant*: each database that existed is a step, is back already, or has a diagnostic.
 
@@ -12,7 +12,7 @@ mod tests;
 use std::collections::BTreeSet;
 
 use super::Request;
-use super::doubts::{Consequence, Doubt, Kind};
+use super::diagnostics::{Consequence, Diagnostic, Kind};
 use super::running::{Present, Relation, Running};
 use super::source::{SETTINGS, Saved, Settings, Source, Unsaved};
 use crate::backup::history::settings::Keys;
@@ -27,8 +27,8 @@ pub(super) struct Plan<'a> {
     /// The public keys that a new cluster gets, if no settings bring them.
     pub keys: &'a [String],
     /// Set if only the archived keys keep the cluster from writing plain copies.
-    pub without_keys: Option<Doubt>,
-    pub doubts: Vec<Doubt>,
+    pub without_keys: Option<Diagnostic>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// `running` is `None` for a restore into a file.
@@ -39,23 +39,23 @@ pub(super) fn make<'a>(
 ) -> Plan<'a> {
     let nothing = Running::default();
     let planner = Planner { request, source, running: running.unwrap_or(&nothing) };
-    let mut plan = Plan { doubts: source.doubts.clone(), ..Plan::default() };
+    let mut plan = Plan { diagnostics: source.diagnostics.clone(), ..Plan::default() };
 
     for saved in &source.saved {
         planner.add_saved(&mut plan, saved);
     }
     for unsaved in &source.unsaved {
-        plan.doubts.extend(planner.judge_unsaved(unsaved));
+        plan.diagnostics.extend(planner.judge_unsaved(unsaved));
     }
     for (name, id) in &source.kept {
-        plan.doubts.extend(planner.judge_kept(name, Some(*id)));
+        plan.diagnostics.extend(planner.judge_kept(name, Some(*id)));
     }
-    plan.doubts.extend(planner.find_left_behind());
-    plan.doubts.extend(planner.find_unlisted());
-    plan.doubts.extend(planner.check_cluster());
-    plan.doubts.extend(planner.check_room(&plan.steps));
-    plan.doubts.extend(planner.check_grants(&plan.steps));
-    plan.doubts.extend(planner.note_access(&plan.steps));
+    plan.diagnostics.extend(planner.find_left_behind());
+    plan.diagnostics.extend(planner.find_unlisted());
+    plan.diagnostics.extend(planner.check_cluster());
+    plan.diagnostics.extend(planner.check_room(&plan.steps));
+    plan.diagnostics.extend(planner.check_grants(&plan.steps));
+    plan.diagnostics.extend(planner.describe_access(&plan.steps));
     planner.add_settings(&mut plan);
 
     // An application starts once its gate opens, and then expects its other databases.
@@ -86,62 +86,70 @@ impl<'a> Planner<'a, '_> {
             return self.add_existing(plan, saved, present);
         }
 
-        let mut doubts = saved.doubts.clone();
-        doubts.extend(self.judge_end(saved));
-        let fails = |doubt: &Doubt| doubt.kind.consequence(self.request) == Consequence::Fail;
-        if let Some(failure) = doubts.iter().position(fails) {
-            plan.doubts.push(doubts.swap_remove(failure));
+        let mut diagnostics = saved.diagnostics.clone();
+        diagnostics.extend(self.judge_end(saved));
+        let fails = |diagnostic: &Diagnostic| {
+            diagnostic.kind.consequence(self.request) == Consequence::Fail
+        };
+        if let Some(failure) = diagnostics.iter().position(fails) {
+            plan.diagnostics.push(diagnostics.swap_remove(failure));
         } else {
-            plan.doubts.append(&mut doubts);
+            plan.diagnostics.append(&mut diagnostics);
             plan.steps.push(saved);
         }
     }
 
-    fn judge_unsaved(&self, Unsaved { id, doubt, may_stay, .. }: &Unsaved) -> Option<Doubt> {
-        let name = &doubt.about;
-        let Some(present) = self.present(name) else { return Some(doubt.clone()) };
+    fn judge_unsaved(
+        &self,
+        Unsaved { id, diagnostic, may_stay, .. }: &Unsaved,
+    ) -> Option<Diagnostic> {
+        let name = &diagnostic.about;
+        let Some(present) = self.present(name) else { return Some(diagnostic.clone()) };
         if self.request.args.only_missing && !present.awaits_data() {
-            return self.judge_kept(name, *id).filter(|_| doubt.kind != Kind::NotKept);
+            return self.judge_kept(name, *id).filter(|_| diagnostic.kind != Kind::NotKept);
         }
 
         // Any other database of that name may be empty, even one that an import has made.
         let is_original =
             *id == Some(present.id) && self.running.identity.continues(&self.source.cluster);
         if *may_stay && is_original {
-            return Some(Doubt::new(Kind::Stays, format!("{name} stays as it is: {}", doubt.text)));
+            return Some(Diagnostic::new(
+                Kind::Stays,
+                format!("{name} stays as it is: {}", diagnostic.text),
+            ));
         }
-        Some(doubt.clone())
+        Some(diagnostic.clone())
     }
 
-    /// Finds the running cluster's databases that the place does not know. They would else pass
-    /// for restored.
-    fn find_unlisted(&self) -> Vec<Doubt> {
+    /// Finds the running cluster's databases that the destination does not know. They would else
+    /// pass for restored.
+    fn find_unlisted(&self) -> Vec<Diagnostic> {
         let Planner { request, source, running } = *self;
         let saved = source.saved.iter().map(|it| it.name.as_str());
-        let unsaved = source.unsaved.iter().map(|it| it.doubt.about.as_str());
+        let unsaved = source.unsaved.iter().map(|it| it.diagnostic.about.as_str());
         let listed: BTreeSet<&str> = saved.chain(unsaved).collect();
         let replaces_set =
             request.args.past.as_of.is_none() && request.set().is_some() && request.args.replace;
 
-        let mut doubts = Vec::new();
+        let mut diagnostics = Vec::new();
         for (name, present) in &running.databases {
             if !request.covers(name) || listed.contains(name.as_str()) || request.args.only_missing
             {
                 continue;
             }
-            if self.is_newer_than_place(present) {
-                doubts.push(Doubt::about(name, Kind::Lacking, ends::NEWER));
+            if self.is_newer_than_destination(present) {
+                diagnostics.push(Diagnostic::about(name, Kind::Lacking, ends::NEWER));
             } else if replaces_set && present.version > 0 {
                 let text = "it has no backup there, and stays as it is";
-                doubts.push(Doubt::about(name, Kind::Unarchived, text));
+                diagnostics.push(Diagnostic::about(name, Kind::Unarchived, text));
             }
         }
-        doubts
+        diagnostics
     }
 
-    /// The only backups or archives in a place may be those of staging. So another cluster's data
-    /// replaces no database of a named cluster, unless the operator says so.
-    fn check_cluster(&self) -> Option<Doubt> {
+    /// The only backups or archives at a destination may be those of staging. So another cluster's
+    /// data replaces no database of a named cluster, unless the operator says so.
+    fn check_cluster(&self) -> Option<Diagnostic> {
         let Planner { request, source, running } = *self;
         let args = request.args;
         let is_chosen = args.from_cluster.is_some() || !args.past.line.is_empty();
@@ -153,28 +161,30 @@ impl<'a> Planner<'a, '_> {
         let what = if args.past.as_of.is_some() { "an archive" } else { "a backup" };
         let what = format!("that is {what} of the cluster {shown}");
         match &running.identity.name {
-            Some(own) if args.replace && running.relation == Relation::Stranger => {
+            Some(own) if args.replace && running.relation == Relation::Unrelated => {
                 let text = format!(
                     "{what}, and this one is {own}: to use it, give --from-cluster {shown}"
                 );
-                Some(Doubt::new(Kind::OtherCluster, text))
+                Some(Diagnostic::new(Kind::OtherCluster, text))
             }
             // The survey of an archive has named its cluster.
-            _ if args.past.as_of.is_some() || source.saved.iter().any(|it| it.line().is_some()) => {
+            _ if args.past.as_of.is_some()
+                || source.saved.iter().any(|it| it.timeline().is_some()) =>
+            {
                 None
             }
-            _ => Some(Doubt::new(Kind::Remark, what)),
+            _ => Some(Diagnostic::new(Kind::Remark, what)),
         }
     }
 
-    fn check_room(&self, steps: &[&Saved]) -> Option<Doubt> {
+    fn check_room(&self, steps: &[&Saved]) -> Option<Diagnostic> {
         let new = steps.iter().filter(|it| self.present(it.name.as_str()).is_none()).count();
         let room = self.running.room.filter(|room| *room < new)?;
         let text = format!(
             "that makes {new} more databases, but limits.databases allows only {room} more: raise \
              it on every node"
         );
-        Some(Doubt::new(Kind::NoRoom, text))
+        Some(Diagnostic::new(Kind::NoRoom, text))
     }
 
     fn add_settings(&self, plan: &mut Plan<'a>) {
@@ -187,7 +197,7 @@ impl<'a> Planner<'a, '_> {
         if plan.settings.take_if(|it| is_wanted && may_be_outdated && it.is_open_end).is_some() {
             let text = "the running cluster may have changed them since the end of this archive \
                         (--allow-stale restores their last version)";
-            plan.doubts.push(Doubt::about(SETTINGS, Kind::Outdated, text));
+            plan.diagnostics.push(Diagnostic::about(SETTINGS, Kind::Outdated, text));
         }
 
         let is_own = self.running.identity.continues(&self.source.cluster);
@@ -205,13 +215,13 @@ impl<'a> Planner<'a, '_> {
             "{name} comes from encrypted files, but this cluster would archive it or back it up \
              without encryption: run `quire backup encrypt` first, or give --allow-plain"
         );
-        let doubt = Doubt::new(Kind::PlainCopies, text);
+        let diagnostic = Diagnostic::new(Kind::PlainCopies, text);
         let gets_keys = |it: &Settings| matches!(&it.keys, Keys::Known(keys) if !keys.is_empty());
         if plan.settings.is_some_and(gets_keys) && (!is_own || args.with_keys) && !args.allow_plain
         {
-            plan.without_keys = Some(doubt);
+            plan.without_keys = Some(diagnostic);
         } else {
-            plan.doubts.push(doubt);
+            plan.diagnostics.push(diagnostic);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! Says what became of a restore: the exceptions, a summary, and the error.
 //!
-//! *Invariant*: the command fails if any doubt is a failure, however few lines it prints.
+//! *Invariant*: the command fails if any diagnostic is a failure, however few lines it prints.
 
 use anyhow::{Result, anyhow, bail};
 
 use quire_backup::history::{Unclear, show_time};
 
 use super::Request;
-use super::doubts::{Consequence, Doubt, Kind};
+use super::diagnostics::{Consequence, Diagnostic, Kind};
 use crate::backup::brief::Brief;
 use crate::data::sets::{self, some_of};
 use crate::data::upload::Unchanged;
@@ -21,7 +21,7 @@ pub(super) struct Report<'a> {
     /// Single facts have no topic, and are never left out.
     remarks: Vec<String>,
     exceptions: Brief<Kind>,
-    failures: Vec<Doubt>,
+    failures: Vec<Diagnostic>,
     /// The time of each restored version.
     times_ms: Vec<u64>,
     /// Databases that an earlier run has restored.
@@ -29,13 +29,14 @@ pub(super) struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    /// Prints the notes and warnings of a plan. Fails if one of its doubts stops the restore.
+    /// Prints the notes and warnings of a plan. Fails if one of its diagnostics stops the restore.
     pub(super) fn begin(
         request: &'a Request<'a>,
-        doubts: Vec<Doubt>,
+        diagnostics: Vec<Diagnostic>,
         earlier: usize,
     ) -> Result<Report<'a>> {
-        let stops = doubts.iter().filter(|it| it.kind.consequence(request) == Consequence::Stop);
+        let stops =
+            diagnostics.iter().filter(|it| it.kind.consequence(request) == Consequence::Stop);
         if let Some(stop) = stops.min_by_key(|it| it.kind) {
             return Err(Unchanged(anyhow!("{}", stop.text)).into());
         }
@@ -48,22 +49,22 @@ impl<'a> Report<'a> {
             times_ms: Vec::new(),
             earlier,
         };
-        for doubt in doubts {
-            report.add(doubt);
+        for diagnostic in diagnostics {
+            report.add(diagnostic);
         }
         report.print_exceptions();
         Ok(report)
     }
 
-    pub(super) fn add(&mut self, doubt: Doubt) {
-        let level = match doubt.kind.consequence(self.request) {
+    pub(super) fn add(&mut self, diagnostic: Diagnostic) {
+        let level = match diagnostic.kind.consequence(self.request) {
             Consequence::None => return,
             Consequence::Note => "note",
             Consequence::Warn => "warning",
-            Consequence::Fail | Consequence::Stop => return self.failures.push(doubt),
+            Consequence::Fail | Consequence::Stop => return self.failures.push(diagnostic),
         };
-        let line = format!("{level}: {doubt}");
-        match doubt.kind {
+        let line = format!("{level}: {diagnostic}");
+        match diagnostic.kind {
             Kind::Remark | Kind::Surprise => self.remarks.push(line),
             kind => self.exceptions.add(kind, line),
         }
@@ -142,7 +143,7 @@ impl<'a> Report<'a> {
     }
 }
 
-fn with_options(failure: &Doubt) -> String {
+fn with_options(failure: &Diagnostic) -> String {
     if failure.options.is_empty() {
         return failure.to_string();
     }

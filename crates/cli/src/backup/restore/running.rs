@@ -27,7 +27,7 @@ const QUESTIONS_MAX: usize = 8;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Relation {
     #[default]
-    Stranger,
+    Unrelated,
     Same,
     Recovered,
     /// It has the name of the saved cluster. It may have got that name before its first restore.
@@ -51,7 +51,7 @@ pub(super) struct Running {
 
     /// The names that have an archive, also those of dropped databases.
     pub archived: BTreeSet<String>,
-    /// The names whose archives are at the restore's place, and work.
+    /// The names whose archives are at the restore's destination, and work.
     pub archived_here: BTreeSet<String>,
     /// These three are asked only before encrypted data. Without keys: whether it has any archive or
     /// schedule, and the wanted names that one of those would save.
@@ -132,7 +132,7 @@ pub(super) async fn read_identity(api: &Api) -> Result<Identity> {
 
 fn relation_of(own: &Identity, source: &Source) -> Relation {
     if source.cluster.is_empty() {
-        Relation::Stranger
+        Relation::Unrelated
     } else if own.cluster == source.cluster {
         Relation::Same
     } else if own.continues(&source.cluster) {
@@ -140,7 +140,7 @@ fn relation_of(own: &Identity, source: &Source) -> Relation {
     } else if own.name.is_some() && own.name == source.cluster_name {
         Relation::Namesake
     } else {
-        Relation::Stranger
+        Relation::Unrelated
     }
 }
 
@@ -157,7 +157,7 @@ impl Running {
         running.read_grants(&api).await?;
 
         let has_ends = source.saved.iter().any(|it| it.end.is_some());
-        if relation != Relation::Stranger && has_ends {
+        if relation != Relation::Unrelated && has_ends {
             running.read_archives(&api, request).await?;
         }
         if source.saved.iter().any(|it| it.is_encrypted) {
@@ -235,8 +235,8 @@ impl Running {
         let Some(listed) = unless_refused(Archives::get(api, None).await)? else { return Ok(()) };
         let mut here = BTreeSet::new();
         for destination in BTreeSet::from_iter(listed.archives.iter().map(|it| &it.destination)) {
-            let is_here = match request.place {
-                Some(place) => is_among(destination, &[place.to_owned()]).await,
+            let is_here = match request.destination {
+                Some(given) => is_among(destination, &[given.to_owned()]).await,
                 None => true,
             };
             here.extend(is_here.then_some(destination));
@@ -280,7 +280,7 @@ impl Running {
     async fn look_for_rows(&mut self, client: &Client, source: &Source) {
         let is_own = self.identity.continues(&source.cluster);
         let saved = source.saved.iter().map(|it| (it.name.as_str(), it.id));
-        let unsaved = source.unsaved.iter().map(|it| (it.doubt.about.as_str(), it.id));
+        let unsaved = source.unsaved.iter().map(|it| (it.diagnostic.about.as_str(), it.id));
         let kept = source.kept.iter().map(|(name, id)| (name.as_str(), Some(*id)));
         for (name, id) in saved.chain(unsaved).chain(kept) {
             let Some(present) = self.databases.get_mut(name) else { continue };

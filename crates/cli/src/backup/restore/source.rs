@@ -1,15 +1,15 @@
-//! What a survey has found in a place, whether that has backups or archives.
+//! What a survey has found at a destination, whether that has backups or archives.
 
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 
 use quire_backup::encryption::Identities;
-use quire_backup::history::{Line, Predecessor};
+use quire_backup::history::{Predecessor, Timeline};
 use quire_backup::listing::Backup;
 use quire_backup::{BackupReader, Header, Place, encryption};
 use quire_base::{DatabaseId, DatabaseName, millis};
 
-use super::doubts::Doubt;
+use super::diagnostics::Diagnostic;
 use crate::backup::history::settings::{Archived, Keys};
 
 /// What the command calls the users and settings, when they are not back.
@@ -25,7 +25,7 @@ pub(super) struct Source {
     /// With `--only-missing`: the databases that the survey has skipped, because their names exist.
     pub kept: Vec<(String, DatabaseId)>,
     /// Those that are of no single database.
-    pub doubts: Vec<Doubt>,
+    pub diagnostics: Vec<Diagnostic>,
     /// Only for a whole cluster.
     pub settings: Option<Settings>,
     /// What the lists of backups have of other clusters: the cluster, and the database's name.
@@ -34,11 +34,12 @@ pub(super) struct Source {
     pub keys: Vec<String>,
     /// What the running cluster records, if it replaces the chosen one.
     pub predecessors: Vec<Predecessor>,
-    /// The ids of all databases that the place knows, if the wanted time may be after that list.
+    /// The ids of all databases in the manifest, if the wanted time may be after that list.
     pub known_ids: Option<BTreeSet<DatabaseId>>,
     /// True if the running cluster has written its archives here up to the start of the survey.
     pub is_completed: bool,
-    /// True if the operator has chosen a file, a line or a copy, and so wants that state whatever followed.
+    /// True if the operator has chosen a file, a timeline or a copy, and so wants that state
+    /// whatever followed.
     pub is_chosen: bool,
 }
 
@@ -59,7 +60,7 @@ pub(super) struct Saved {
     pub is_encrypted: bool,
     /// Set if it is the last version of an archive, and the wanted one only if nothing followed.
     pub end: Option<End>,
-    pub doubts: Vec<Doubt>,
+    pub diagnostics: Vec<Diagnostic>,
     pub files: Files,
 }
 
@@ -77,9 +78,9 @@ pub(super) enum Files {
         header: Box<Header>,
         taken_ms: u64,
     },
-    /// `earlier` has the flags for the line before this one.
-    Line {
-        line: Box<Line>,
+    /// `earlier` has the flags for the timeline before this one.
+    Timeline {
+        timeline: Box<Timeline>,
         earlier: Option<String>,
     },
 }
@@ -88,12 +89,12 @@ pub(super) enum Files {
 pub(super) struct Unsaved {
     pub id: Option<DatabaseId>,
     /// It is about the database's name.
-    pub doubt: Doubt,
+    pub diagnostic: Diagnostic,
     /// True if it is enough that the running cluster still has this database.
     pub may_stay: bool,
     /// A backup from this version on has all that is known of it. `None` if no backup will do.
     pub version_min: Option<u64>,
-    /// True if a running cluster may be about to write what the place lacks.
+    /// True if a running cluster may be about to write what the destination lacks.
     pub is_awaited: bool,
 }
 
@@ -103,7 +104,7 @@ pub(super) struct Settings {
     /// True if they are the end of their archive.
     pub is_open_end: bool,
     /// The names whose archived tokens and roles may be those of another database.
-    pub names_in_doubt: BTreeSet<String>,
+    pub ambiguous_names: BTreeSet<String>,
 }
 
 impl Saved {
@@ -126,7 +127,7 @@ impl Saved {
             mark: format!("{:032x}", header.digest),
             is_encrypted,
             end: None,
-            doubts: Vec::new(),
+            diagnostics: Vec::new(),
             files: Files::Backup { file, header: Box::new(header.clone()), taken_ms },
         }
     }
@@ -148,14 +149,14 @@ impl Saved {
     pub(super) fn bytes(&self) -> u64 {
         match &self.files {
             Files::Backup { header, .. } => header.bytes(),
-            Files::Line { line, .. } => line.bytes(),
+            Files::Timeline { timeline, .. } => timeline.bytes(),
         }
     }
 
-    pub(super) fn line(&self) -> Option<&Line> {
+    pub(super) fn timeline(&self) -> Option<&Timeline> {
         match &self.files {
             Files::Backup { .. } => None,
-            Files::Line { line, .. } => Some(line),
+            Files::Timeline { timeline, .. } => Some(timeline),
         }
     }
 }
@@ -164,7 +165,9 @@ impl Saved {
 pub(super) async fn last_keys(saved: &[Saved], keys: &Identities) -> Vec<String> {
     let files = saved.iter().filter_map(|it| match &it.files {
         Files::Backup { file, taken_ms, .. } => Some((*taken_ms, it.is_encrypted, file)),
-        Files::Line { line, .. } => Some((line.latest_ms(), it.is_encrypted, line.last_backup()?)),
+        Files::Timeline { timeline, .. } => {
+            Some((timeline.latest_ms(), it.is_encrypted, timeline.last_backup()?))
+        }
     });
     let Some((_, true, file)) = files.max_by_key(|it| (it.0, it.1)) else { return Vec::new() };
     let mut fitting = Vec::new();
@@ -183,7 +186,7 @@ fn lineage_of(header: &Header) -> Option<String> {
 
 impl Unsaved {
     /// For a database of which only the name is known.
-    pub(super) fn of(doubt: Doubt) -> Unsaved {
-        Unsaved { id: None, doubt, may_stay: false, version_min: None, is_awaited: false }
+    pub(super) fn of(diagnostic: Diagnostic) -> Unsaved {
+        Unsaved { id: None, diagnostic, may_stay: false, version_min: None, is_awaited: false }
     }
 }

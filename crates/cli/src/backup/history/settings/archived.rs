@@ -7,7 +7,7 @@ use anyhow::Result;
 use rusqlite::Connection;
 use serde::Deserialize;
 
-use quire_backup::history::Line;
+use quire_backup::history::Timeline;
 use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 
 use crate::access::users::accounts::Accounts;
@@ -109,13 +109,13 @@ impl Archived {
         Ok(archived)
     }
 
-    /// True when a leader that keeps a manifest has written to `system`, the line of these
-    /// settings. If the place has no manifest all the same, it is lost.
-    pub(crate) fn implies_facts(&self, system: &Line) -> bool {
+    /// True when a leader that keeps a manifest has written to `system`, the timeline of these
+    /// settings. If the destination has no manifest all the same, it is lost.
+    pub(crate) fn implies_manifest(&self, system: &Timeline) -> bool {
         self.leaders.iter().any(|token| system.has_file_of(*token))
     }
 
-    /// Returns the places of the archives and schedules.
+    /// Returns the destinations of the archives and schedules.
     pub(crate) fn destinations(&self) -> BTreeSet<&str> {
         let archives = self.archives.iter().map(|it| it.destination.as_str());
         archives.chain(self.schedules.iter().map(|it| it.destination.as_str())).collect()
@@ -154,12 +154,12 @@ impl Archived {
     }
 
     /// Returns what the rule of `set` must leave out when it is restored. It must not capture the
-    /// databases that have a place of their own, nor the narrower sets, whose rules follow.
+    /// databases that have a destination of their own, nor the narrower sets, whose rules follow.
     pub(super) fn exceptions_of(&self, set: &DatabaseSet) -> BTreeSet<&str> {
-        let has_own_place = |archive: &&Archive| {
+        let has_own_destination = |archive: &&Archive| {
             self.rule_for(&archive.database).is_some_and(|it| it.destination != archive.destination)
         };
-        let names = self.archives.iter().filter(has_own_place).map(|it| &it.database);
+        let names = self.archives.iter().filter(has_own_destination).map(|it| &it.database);
         let sets = self.rules.iter().map(|it| &it.set).filter(|it| **it != set.to_string());
         let all = self.exceptions.iter().chain(names).chain(sets);
         all.map(String::as_str).filter(|pattern| set.includes(pattern)).collect()

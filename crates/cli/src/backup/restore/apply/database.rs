@@ -13,7 +13,7 @@ use hyper::Method;
 use serde_json::Value as Json;
 use tempfile::NamedTempFile;
 
-use quire_backup::erasures::{SavedState, place_of_backup};
+use quire_backup::erasures::{SavedState, destination_of_backup};
 use quire_backup::history::Rebuilt;
 use quire_backup::{BackupReader, Header};
 use quire_client::side_files::check_none_beside;
@@ -21,7 +21,7 @@ use quire_client::wire::code;
 use quire_client::{DriverError, ImportTarget};
 use quire_disk::directory_of;
 
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::{Files, Saved};
 use super::Applier;
 use crate::api::answers::{RestoredGrants, Settings};
@@ -37,9 +37,9 @@ const PIECE_BYTES: u64 = 4 << 20;
 
 pub(super) struct Outcome {
     /// Says what was done.
-    pub line: String,
+    pub summary: String,
     pub time_ms: u64,
-    pub doubts: Vec<Doubt>,
+    pub diagnostics: Vec<Diagnostic>,
 }
 
 /// The pages of the saved version.
@@ -92,7 +92,7 @@ impl Applier<'_> {
         let (content, mut outcome) = unless_interrupted(self.open(saved)).await?;
 
         let name = &saved.name;
-        outcome.line = match &args.file {
+        outcome.summary = match &args.file {
             _ if args.dry_run => unless_interrupted(self.preview(saved, content)).await?,
             Some(path) => {
                 let what = content.describe();
@@ -107,7 +107,7 @@ impl Applier<'_> {
                     return Ok(None);
                 }
                 let what = content.describe();
-                outcome.doubts.extend(self.import(saved, content).await?);
+                outcome.diagnostics.extend(self.import(saved, content).await?);
                 format!("{name}: restored {what}")
             }
         };
@@ -115,20 +115,22 @@ impl Applier<'_> {
     }
 
     async fn open(&self, saved: &Saved) -> Result<(Content, Outcome)> {
-        let outcome = |time_ms, doubts| Outcome { line: String::new(), time_ms, doubts };
+        let outcome =
+            |time_ms, diagnostics| Outcome { summary: String::new(), time_ms, diagnostics };
         match &saved.files {
             Files::Backup { file, taken_ms, .. } => {
                 let reader = BackupReader::open(file, self.keys).await?;
                 Ok((Content::Backup(Box::new(reader)), outcome(*taken_ms, Vec::new())))
             }
-            Files::Line { line, earlier } => {
+            Files::Timeline { timeline, earlier } => {
                 let temporary = scratch::directory();
                 let directory = self.request.args.file.as_deref().map_or(&*temporary, directory_of);
-                let rebuilt = past::rebuild(line, saved.version, self.keys, directory).await;
+                let rebuilt = past::rebuild(timeline, saved.version, self.keys, directory).await;
                 let rebuilt = rebuilt.map_err(|it| past::offer_earlier(it, earlier.as_deref()))?;
 
-                let doubts = past::faults(&rebuilt).map(|it| Doubt::new(Kind::Damaged, it));
-                let outcome = outcome(rebuilt.time_ms, doubts.collect());
+                let diagnostics =
+                    past::faults(&rebuilt).map(|it| Diagnostic::new(Kind::Damaged, it));
+                let outcome = outcome(rebuilt.time_ms, diagnostics.collect());
                 let file = rebuilt.file.reopen()?;
                 Ok((Content::Rebuilt(rebuilt, file), outcome))
             }
@@ -138,12 +140,13 @@ impl Applier<'_> {
     /// Returns what leads to the erasures that came after the saved version.
     fn found(saved: &Saved, content: &Content) -> Found {
         match (&saved.files, content) {
-            (Files::Line { line, .. }, _) => {
-                Found { state: SavedState::of_line(line, saved.version), place: line.destination() }
-            }
+            (Files::Timeline { timeline, .. }, _) => Found {
+                state: SavedState::of_timeline(timeline, saved.version),
+                place: timeline.destination(),
+            },
             (Files::Backup { file, .. }, Content::Backup(reader)) => Found {
                 state: SavedState::of_backup(reader.header()),
-                place: place_of_backup(file),
+                place: destination_of_backup(file),
             },
             (Files::Backup { .. }, Content::Rebuilt(..)) => unreachable!("a backup is not rebuilt"),
         }
@@ -177,7 +180,9 @@ impl Applier<'_> {
         let (_, pages, _) = content.shape();
         let from = match &saved.files {
             Files::Backup { file, .. } => file.to_string(),
-            Files::Line { line, .. } => format!("line {} ({})", line.name, line.describe()),
+            Files::Timeline { timeline, .. } => {
+                format!("timeline {} ({})", timeline.name, timeline.describe())
+            }
         };
         let what = format!("{}, {pages} pages, from {from}", content.describe());
         if let Some(path) = &args.file {
@@ -203,7 +208,7 @@ impl Applier<'_> {
     }
 
     /// Returns what else there is to say of the database.
-    async fn import(&self, saved: &Saved, mut content: Content) -> Result<Vec<Doubt>> {
+    async fn import(&self, saved: &Saved, mut content: Content) -> Result<Vec<Diagnostic>> {
         let args = self.request.args;
         let name = saved.name.as_str();
         let settings_before = self.read_replaced_settings(name).await;
@@ -229,21 +234,21 @@ impl Applier<'_> {
         let uploaded = upload(&self.client, target, Some(restored), next).await;
         uploaded.map_err(|error| erasures.abandon(error))?;
 
-        let mut doubts = Vec::new();
+        let mut diagnostics = Vec::new();
         if let Err(error) = erasures.repeat().await {
             if is_interruption(&error) {
                 return Err(error);
             }
             let about = format!("the erasures of {name}");
-            doubts.push(Doubt::about(about, Kind::Lacking, format!("{error:#}")));
+            diagnostics.push(Diagnostic::about(about, Kind::Lacking, format!("{error:#}")));
         }
         if args.with_tokens {
-            doubts.extend(self.bring_grants_back(name).await);
+            diagnostics.extend(self.bring_grants_back(name).await);
         }
         if let Some(before) = settings_before {
-            doubts.extend(self.name_changed_settings(name, &before).await);
+            diagnostics.extend(self.name_changed_settings(name, &before).await);
         }
-        Ok(doubts)
+        Ok(diagnostics)
     }
 
     /// Returns what tells the leader which database the import continues.
@@ -273,17 +278,17 @@ impl Applier<'_> {
         Ok(())
     }
 
-    async fn bring_grants_back(&self, name: &str) -> Option<Doubt> {
+    async fn bring_grants_back(&self, name: &str) -> Option<Diagnostic> {
         let path = format!("/db/{name}/dropped-grants");
         match unless_interrupted(self.api.call_as(Method::POST, &path, Json::Null)).await {
-            Ok(RestoredGrants { count: 0 }) if self.request.is_one() => Some(Doubt::new(
+            Ok(RestoredGrants { count: 0 }) if self.request.is_one() => Some(Diagnostic::new(
                 Kind::Surprise,
                 format!("this cluster has kept no roles or tokens from a drop of {name}"),
             )),
             Ok(_) => None,
             Err(error) => {
                 let about = format!("the tokens and roles of {name}");
-                Some(Doubt::about(about, Kind::Lacking, format!("{error:#}")))
+                Some(Diagnostic::about(about, Kind::Lacking, format!("{error:#}")))
             }
         }
     }
@@ -294,14 +299,14 @@ impl Applier<'_> {
         unless_interrupted(Settings::read(&self.api, name)).await.ok()
     }
 
-    async fn name_changed_settings(&self, name: &str, before: &Settings) -> Vec<Doubt> {
+    async fn name_changed_settings(&self, name: &str, before: &Settings) -> Vec<Diagnostic> {
         let Some(now) = self.read_replaced_settings(name).await else { return Vec::new() };
         let describe = |(setting, old, new)| {
             let text = format!(
                 "the restore has changed the setting `{setting}` of {name} to {new}: \
                  `quire {setting} {old} {name}` sets it back"
             );
-            Doubt::new(Kind::SettingChanged(setting), text)
+            Diagnostic::new(Kind::SettingChanged(setting), text)
         };
         now.changes_since(before).into_iter().map(describe).collect()
     }

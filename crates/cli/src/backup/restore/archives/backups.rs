@@ -1,7 +1,7 @@
 //! Adds what the backups beside the archives have: later versions, databases without an archive, and
 //! what their lists know of later drops and renames.
 //!
-//! *Invariant*: a backup is used instead of a line only if it is of the same database, and its
+//! *Invariant*: a backup is used instead of a timeline only if it is of the same database, and its
 //! cluster has no fork. A backup that cannot be read never stops the restore of an archive.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use anyhow::Result;
 use quire_base::{DatabaseId, DatabaseName};
 
 use super::super::backups::{self, Candidate, Candidates, Lists};
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::{End, Files, Saved, Source, Unsaved};
 use super::Several;
 
@@ -49,29 +49,30 @@ impl Sighting {
 impl Several<'_> {
     /// Returns the names that have passed to another database than the archives know.
     pub(super) async fn add_backups(&self, source: &mut Source) -> Result<BTreeSet<String>> {
-        let lists = Lists::read(&self.place).await.unwrap_or_default();
-        let (found, _) = backups::find_all(self.request, &self.place).await.unwrap_or_default();
-        self.doubt_about_successors(source, &found);
+        let lists = Lists::read(&self.destination).await.unwrap_or_default();
+        let (found, _) =
+            backups::find_all(self.request, &self.destination).await.unwrap_or_default();
+        self.diagnose_successors(source, &found);
 
         let cluster = self.plan.cluster.as_str();
         let mut newest = backups::newest_by_id(&found, cluster);
-        let facts = self.survey.facts.get(cluster);
-        let listed_index = facts.map_or(0, |it| it.next_index.saturating_sub(1));
+        let manifest = self.survey.manifests.get(cluster);
+        let listed_index = manifest.map_or(0, |it| it.next_index.saturating_sub(1));
 
         // An archived database gets its backup instead, if that is a later state.
         let mut all = Vec::new();
         let archived =
             BTreeMap::from_iter(source.saved.iter().map(|it| (it.name.to_string(), it.id)));
         for saved in std::mem::take(&mut source.saved) {
-            let (Some(id), Some(line)) = (saved.id, saved.line()) else { continue };
+            let (Some(id), Some(timeline)) = (saved.id, saved.timeline()) else { continue };
             let backup = newest.remove(&id).map(|(_, backup)| backup);
             let log_index = match saved.end {
                 // The operator has asked for it.
                 Some(End::Dropped) => u64::MAX,
-                _ => line.end_index().unwrap_or(0).max(listed_index),
+                _ => timeline.end_index().unwrap_or(0).max(listed_index),
             };
             let seen = Sighting { name: Some(saved.name.to_string()), log_index };
-            let saved = match backup.filter(|it| line.is_continued_by(&it.header)) {
+            let saved = match backup.filter(|it| timeline.is_continued_by(&it.header)) {
                 Some(later) => Saved::of_listed(saved.name, &later.backup, &later.header),
                 None => saved,
             };
@@ -82,7 +83,7 @@ impl Several<'_> {
         let planned = self.plan.ids();
         for (id, (candidates, backup)) in newest {
             let Candidate { header, .. } = backup;
-            let seen = match facts.and_then(|facts| facts.database(id)) {
+            let seen = match manifest.and_then(|manifest| manifest.database(id)) {
                 Some(known) => {
                     let name = known.until_ms.is_none().then(|| known.name.clone());
                     Sighting { name, log_index: listed_index }
@@ -93,7 +94,7 @@ impl Several<'_> {
             let seen = seen.follow((cluster, id), Some(backup), &lists);
             let is_for = |it: &Unsaved| match it.id {
                 Some(own) => own == id,
-                None => seen.name.as_ref() == Some(&it.doubt.about),
+                None => seen.name.as_ref() == Some(&it.diagnostic.about),
             };
             let unsaved = source.unsaved.iter().position(is_for);
             if unsaved.is_none() && planned.contains(&id) {
@@ -102,29 +103,36 @@ impl Several<'_> {
 
             let mut saved = Saved::of_listed(candidates.name.clone(), &backup.backup, header);
             if let Some(error) = candidates.damage_after(backup) {
-                saved.doubts.push(Doubt::of_error(&candidates.name, error));
+                saved.diagnostics.push(Diagnostic::of_error(&candidates.name, error));
             }
             match unsaved.map(|at| (at, source.unsaved[at].version_min)) {
                 Some((at, None)) => {
-                    let doubt = &mut source.unsaved[at].doubt;
-                    if doubt.options.is_empty() {
-                        doubt.text += " (--allow-stale restores its backup here)";
+                    let diagnostic = &mut source.unsaved[at].diagnostic;
+                    if diagnostic.options.is_empty() {
+                        diagnostic.text += " (--allow-stale restores its backup here)";
                     }
                     continue;
                 }
                 // The archive has a later version that it cannot restore, and that stays a failure.
                 Some(_)
-                    if self.lines_of(id).iter().any(|it| it.last_version() > header.version) =>
+                    if self
+                        .timelines_of(id)
+                        .iter()
+                        .any(|it| it.last_version() > header.version) =>
                 {
                     continue;
                 }
                 Some((at, Some(version))) if header.version < version && seen.name.is_some() => {
                     let text = format!(
                         "{} (--allow-stale restores its backup of version {})",
-                        source.unsaved.remove(at).doubt.text,
+                        source.unsaved.remove(at).diagnostic.text,
                         header.version
                     );
-                    saved.doubts.push(Doubt::about(&candidates.name, Kind::Outdated, text));
+                    saved.diagnostics.push(Diagnostic::about(
+                        &candidates.name,
+                        Kind::Outdated,
+                        text,
+                    ));
                 }
                 Some((at, Some(_))) => drop(source.unsaved.remove(at)),
                 None => {}
@@ -134,7 +142,7 @@ impl Several<'_> {
 
         let mut passed_on = self.assign_names(source, all)?;
         lists.add_lacking(self.request, source, |list, listed| {
-            let is_known = facts.is_some_and(|it| it.database(listed.id).is_some());
+            let is_known = manifest.is_some_and(|it| it.database(listed.id).is_some());
             is_known || list.inventory.log_index <= listed_index || !self.wants(&listed.name)
         });
         let is_replacement = |saved: &Saved| {
@@ -156,18 +164,18 @@ impl Several<'_> {
         source: &mut Source,
         mut all: Vec<(Saved, Sighting)>,
     ) -> Result<BTreeSet<String>> {
-        let facts = self.survey.facts.get(&self.plan.cluster);
+        let manifest = self.survey.manifests.get(&self.plan.cluster);
         let mut lost = BTreeSet::new();
         let mut holders: BTreeMap<String, Saved> = BTreeMap::new();
         all.sort_by_key(|(_, seen)| seen.log_index);
         for (mut saved, Sighting { name, .. }) in all {
-            let known = facts.zip(saved.id).and_then(|(facts, id)| facts.database(id));
+            let known = manifest.zip(saved.id).and_then(|(manifest, id)| manifest.database(id));
             let listed = known.filter(|it| it.until_ms.is_none()).map(|it| &it.name);
             lost.extend(listed.filter(|it| Some(*it) != name.as_ref()).cloned());
 
             let Some(name) = name else {
                 let text = format!("{} is left out, because that database {GONE}", saved.name);
-                source.doubts.push(Doubt::new(Kind::LeftOut, text));
+                source.diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
                 continue;
             };
             if !self.wants(&name) {
@@ -175,7 +183,7 @@ impl Several<'_> {
             }
             if let Some(earlier) = holders.remove(&name) {
                 lost.insert(name.clone());
-                saved.doubts.push(doubt_about_namesake(&name, &earlier, &saved));
+                saved.diagnostics.push(diagnose_namesake(&name, &earlier, &saved));
             }
             saved.rename(DatabaseName::new(&name)?);
             holders.insert(name, saved);
@@ -183,22 +191,24 @@ impl Several<'_> {
 
         // An operator must first settle what becomes of the other database of that name.
         let failing = source.unsaved.iter().filter(|it| it.version_min.is_none());
-        for Unsaved { doubt, .. } in failing {
-            holders.extract_if(.., |name, it| *name == doubt.about && it.line().is_none()).count();
+        for Unsaved { diagnostic, .. } in failing {
+            holders
+                .extract_if(.., |name, it| *name == diagnostic.about && it.timeline().is_none())
+                .count();
         }
         source.saved = holders.into_values().collect();
         Ok(lost)
     }
 
     /// A cluster that was restored from this one may have gone on with backups, and no archive.
-    fn doubt_about_successors(&self, source: &mut Source, found: &[Candidates]) {
+    fn diagnose_successors(&self, source: &mut Source, found: &[Candidates]) {
         if source.is_completed || self.request.accepts_stale() {
             return;
         }
         for candidates in found.iter().filter(|it| self.wants(it.name.as_str())) {
             let Some(choice) = self.plan.targets.get(candidates.name.as_str()) else { continue };
             let is_later =
-                |it: &&Candidate| backups::may_succeed(&it.backup, &it.header, choice.line);
+                |it: &&Candidate| backups::may_succeed(&it.backup, &it.header, choice.timeline);
             if let Some(Candidate { backup, header }) = candidates.all.iter().rfind(is_later) {
                 let text = format!(
                     "another cluster has made the later backup {}: restore with --from-cluster {} \
@@ -207,7 +217,7 @@ impl Several<'_> {
                     header.cluster_or_unnamed()
                 );
                 let about = format!("the last commits of {}", candidates.name);
-                source.doubts.push(Doubt::about(about, Kind::LaterBackup, text));
+                source.diagnostics.push(Diagnostic::about(about, Kind::LaterBackup, text));
             }
         }
     }
@@ -216,7 +226,7 @@ impl Several<'_> {
 const GONE: &str = "was dropped or replaced";
 
 /// Any client can create a dropped database again, and the operator may want the dropped one.
-fn doubt_about_namesake(name: &str, earlier: &Saved, later: &Saved) -> Doubt {
+fn diagnose_namesake(name: &str, earlier: &Saved, later: &Saved) -> Diagnostic {
     match &later.files {
         Files::Backup { header, file, .. } if !header.is_imported && later.id > earlier.id => {
             let text = format!(
@@ -224,8 +234,8 @@ fn doubt_about_namesake(name: &str, earlier: &Saved, later: &Saved) -> Doubt {
                  mistake: restore it alone, with --as-of {} or from the file {file}",
                 earlier.version
             );
-            Doubt::about(name, Kind::Lacking, text)
+            Diagnostic::about(name, Kind::Lacking, text)
         }
-        _ => Doubt::new(Kind::PassedLine, format!("an earlier {name} {GONE}")),
+        _ => Diagnostic::new(Kind::PassedTimeline, format!("an earlier {name} {GONE}")),
     }
 }

@@ -1,5 +1,6 @@
-//! Lets a restore read the place of a cluster that still runs, as a rehearsal does. That cluster
-//! writes its list of databases and their files one after the other, so a survey can fall between.
+//! Lets a restore read the destination of a cluster that still runs, as a rehearsal does. That
+//! cluster writes its list of databases and their files one after the other, so a survey can fall
+//! between.
 //!
 //! *Invariant*: what the first survey has found missing either arrives, or fails the restore.
 
@@ -11,10 +12,10 @@ use tokio::time::Instant;
 
 use quire_base::millis;
 
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::Source;
 
-/// A change of this age may still be on its way to the place.
+/// A change of this age may still be on its way to the destination.
 const AGE_MAX: Duration = Duration::from_secs(60);
 
 const WAIT_MAX: Duration = Duration::from_secs(15);
@@ -41,7 +42,7 @@ pub(super) async fn await_files(survey: impl AsyncFn() -> Result<Source>) -> Res
 
     for later in source.unsaved.iter_mut().filter(|it| it.is_awaited && !first.contains(&it.id)) {
         let text = "it is not restored, because it was made or dropped during this restore";
-        later.doubt = Doubt::about(&later.doubt.about, Kind::NotKept, text);
+        later.diagnostic = Diagnostic::about(&later.diagnostic.about, Kind::NotKept, text);
     }
     Ok(source)
 }

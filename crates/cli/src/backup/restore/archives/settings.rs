@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, anyhow};
 
-use quire_backup::history::{AsOf, Choice, Lack, Line, Origin};
+use quire_backup::history::{AsOf, Choice, Lack, Origin, Timeline};
 use quire_base::DatabaseId;
 
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::{SETTINGS, Settings, Source};
 use super::Several;
 use crate::backup::history::past;
@@ -16,8 +16,8 @@ use crate::backup::statuses::SYSTEM;
 use crate::scratch;
 
 impl Several<'_> {
-    async fn read_version(&self, line: &Line, version: u64) -> Result<Archived> {
-        let rebuilt = past::rebuild(line, version, self.keys, &scratch::directory()).await?;
+    async fn read_version(&self, timeline: &Timeline, version: u64) -> Result<Archived> {
+        let rebuilt = past::rebuild(timeline, version, self.keys, &scratch::directory()).await?;
         Archived::read(rebuilt.file.path())
     }
 
@@ -25,17 +25,17 @@ impl Several<'_> {
     pub(super) async fn read_settings(&self, source: &mut Source) -> Option<Archived> {
         let missing = self.plan.missing.iter().find(|it| it.database == SYSTEM);
         let read = match (self.plan.targets.get(SYSTEM), missing) {
-            (Some(choice), _) => self.read_version(choice.line, choice.version).await,
+            (Some(choice), _) => self.read_version(choice.timeline, choice.version).await,
             (None, Some(missing)) => Err(anyhow!("{}", missing.why)),
-            (None, None) => Err(anyhow!("this place has none of that time")),
+            (None, None) => Err(anyhow!("this destination has none of that time")),
         };
 
-        // A set needs them only to name missing databases, if the place has no list of those.
+        // A set needs them only to name missing databases, if the destination has no list of those.
         if let Err(error) = &read
             && self.request.args.past.as_of.is_some()
-            && (self.request.is_all() || !self.has_current_facts)
+            && (self.request.is_all() || !self.has_current_manifest)
         {
-            source.doubts.push(Doubt::of_error(SETTINGS, error));
+            source.diagnostics.push(Diagnostic::of_error(SETTINGS, error));
         }
         read.ok()
     }
@@ -53,34 +53,34 @@ impl Several<'_> {
                 source.keys = keys;
             }
             let text = format!("`--as-of latest` would bring back {SETTINGS} too");
-            return source.doubts.push(Doubt::new(Kind::Remark, text));
+            return source.diagnostics.push(Diagnostic::new(Kind::Remark, text));
         }
 
-        source.doubts.extend(self.check_write_to(&archived).await);
-        if let Some(why) = system.line.why_stale().filter(|_| system.is_open_end()) {
+        source.diagnostics.extend(self.check_write_to(&archived).await);
+        if let Some(why) = system.timeline.why_stale().filter(|_| system.is_open_end()) {
             let text = format!("{SETTINGS} may be outdated, because {why}");
-            source.doubts.push(Doubt::new(Kind::Surprise, text));
+            source.diagnostics.push(Diagnostic::new(Kind::Surprise, text));
         }
         source.settings = Some(Settings {
             keys: self.newest_keys(system, &archived).await,
             is_open_end: system.is_open_end(),
-            names_in_doubt: &self.names_in_doubt(&archived) | &passed_on,
+            ambiguous_names: &self.ambiguous_names(&archived) | &passed_on,
             archived,
         });
     }
 
-    /// Finds a place of `--write-to` that no setting has, as after a typing error.
-    async fn check_write_to(&self, archived: &Archived) -> Option<Doubt> {
-        for place in &self.request.args.write_to {
+    /// Finds a destination of `--write-to` that no setting has, as after a typing error.
+    async fn check_write_to(&self, archived: &Archived) -> Option<Diagnostic> {
+        for given in &self.request.args.write_to {
             let mut is_known = false;
             for destination in archived.destinations() {
-                is_known |= is_among(destination, std::slice::from_ref(place)).await;
+                is_known |= is_among(destination, std::slice::from_ref(given)).await;
             }
             if !is_known {
                 let known = Vec::from_iter(archived.destinations()).join(", ");
                 let text =
-                    format!("--write-to {place}: the archived cluster wrote only to {known}");
-                return Some(Doubt::new(Kind::UnknownPlace, text));
+                    format!("--write-to {given}: the archived cluster wrote only to {known}");
+                return Some(Diagnostic::new(Kind::UnknownDestination, text));
             }
         }
         None
@@ -88,21 +88,21 @@ impl Several<'_> {
 
     /// Returns the keys that the archived cluster had last. An earlier key may have been given up.
     async fn newest_keys(&self, system: &Choice<'_>, then: &Archived) -> Keys {
-        let cluster = system.line.cluster();
-        let is_later = |line: &&Line| {
-            let is_heir = line.cluster() == cluster
-                || line.descends_from(cluster)
-                || system.line.succeeded_ms(line.cluster()).is_some();
-            is_heir && line.database() == system.database && !system.line.is_fork()
+        let cluster = system.timeline.cluster();
+        let is_later = |timeline: &&Timeline| {
+            let is_heir = timeline.cluster() == cluster
+                || timeline.descends_from(cluster)
+                || system.timeline.succeeded_ms(timeline.cluster()).is_some();
+            is_heir && timeline.database() == system.database && !system.timeline.is_fork()
         };
         let later = self.survey.lines.iter().filter(is_later);
         // The last cluster of a succession has no successor.
-        let line = later.max_by_key(|it| std::cmp::Reverse(it.count_successors()));
-        let line = line.unwrap_or(system.line);
+        let timeline = later.max_by_key(|it| std::cmp::Reverse(it.count_successors()));
+        let timeline = timeline.unwrap_or(system.timeline);
 
         let mut recipients = Vec::new();
-        if line.name != system.line.name || line.last_version() != system.version {
-            match self.read_version(line, line.last_version()).await.context(SETTINGS) {
+        if timeline.name != system.timeline.name || timeline.last_version() != system.version {
+            match self.read_version(timeline, timeline.last_version()).await.context(SETTINGS) {
                 Ok(newest) => recipients = newest.recipients,
                 Err(error) => return Keys::Unknown(format!("{error:#}")),
             }
@@ -112,9 +112,9 @@ impl Several<'_> {
         }
 
         // The file with the first key may be lost.
-        let mut others = self.survey.lines.iter().filter(|it| it.cluster() == line.cluster());
+        let mut others = self.survey.lines.iter().filter(|it| it.cluster() == timeline.cluster());
         if recipients.is_empty()
-            && others.any(|it| it.is_encrypted() && it.end_ms() > line.end_ms())
+            && others.any(|it| it.is_encrypted() && it.end_ms() > timeline.end_ms())
         {
             return Keys::Unknown("files after its last settings are encrypted".to_owned());
         }
@@ -124,7 +124,7 @@ impl Several<'_> {
     /// Returns the names whose archived tokens and roles may be those of another database than the
     /// one that gets the name. The operator may choose a dropped database, or the archive of the
     /// users may end before or after a rename. The rows of the archives tell which names it knows.
-    fn names_in_doubt(&self, archived: &Archived) -> BTreeSet<String> {
+    fn ambiguous_names(&self, archived: &Archived) -> BTreeSet<String> {
         let mut ids_by_name: BTreeMap<&str, Vec<DatabaseId>> = BTreeMap::new();
         for archive in &archived.archives {
             ids_by_name.entry(&archive.database).or_default().push(archive.id);
@@ -132,15 +132,17 @@ impl Several<'_> {
 
         let unsettled = self.plan.missing.iter().filter(|it| matches!(it.lack, Lack::Choice(_)));
         let mut names: BTreeSet<String> = unsettled.map(|it| it.database.clone()).collect();
-        for (name, Choice { line, .. }) in self.targets() {
-            let known_name = archived.archive_by_id(line.id()).map(|it| it.database.as_str());
-            let is_in_doubt = match known_name {
-                Some(known) => known != name || (self.as_of == AsOf::Latest && line.is_dropped()),
+        for (name, Choice { timeline, .. }) in self.targets() {
+            let known_name = archived.archive_by_id(timeline.id()).map(|it| it.database.as_str());
+            let is_ambiguous = match known_name {
+                Some(known) => {
+                    known != name || (self.as_of == AsOf::Latest && timeline.is_dropped())
+                }
                 // An import keeps the tokens of the database that it replaces. A copy inherits none.
-                None => line.origin() != Some(Origin::Imported),
+                None => timeline.origin() != Some(Origin::Imported),
             };
             let mut namesakes = ids_by_name.get(name).into_iter().flatten();
-            if is_in_doubt && namesakes.any(|id| *id != line.id()) {
+            if is_ambiguous && namesakes.any(|id| *id != timeline.id()) {
                 names.insert(name.to_owned());
             }
             names.extend(known_name.filter(|it| *it != name).map(str::to_owned));

@@ -21,7 +21,7 @@ use quire_backup::{Header, Place};
 use quire_base::DatabaseName;
 
 use super::super::Request;
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::{Saved, Source, Unsaved};
 use super::{Lists, newest_by_id};
 use crate::api::answers::Identity;
@@ -132,7 +132,7 @@ impl Candidates {
         mut self,
         clusters: &[String],
         lists: &Lists,
-    ) -> Result<Option<(Candidate, Option<Doubt>)>> {
+    ) -> Result<Option<(Candidate, Option<Diagnostic>)>> {
         let mut newest = clusters.iter().filter_map(|it| self.by_cluster.get(it).copied());
         let at = newest.next();
         let of_predecessor = newest.next();
@@ -162,8 +162,8 @@ impl Candidates {
             list.zip(id).is_some_and(|(list, id)| list.by_id(id).is_some_and(|it| it.name != *of))
         };
         let earlier = Vec::from_iter(earlier.into_iter().filter(|it| !lives(it)));
-        let doubt = check_namesakes(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
-        Ok(Some((self.all.swap_remove(at), doubt)))
+        let diagnostic = check_namesakes(&earlier, last, of_predecessor.map(|at| &self.all[at]))?;
+        Ok(Some((self.all.swap_remove(at), diagnostic)))
     }
 }
 
@@ -186,7 +186,7 @@ fn check_namesakes(
     earlier: &[&Candidate],
     last: &Candidate,
     of_predecessor: Option<&Candidate>,
-) -> Result<Option<Doubt>> {
+) -> Result<Option<Diagnostic>> {
     let (namesakes, mut own): (Vec<&Candidate>, Vec<&Candidate>) =
         earlier.iter().partition(|it| it.is_namesake_of(last));
     let Some(namesake) = namesakes.last().copied().or(of_predecessor) else { return Ok(None) };
@@ -197,13 +197,13 @@ fn check_namesakes(
     // backups that were made soon after it.
     if own.iter().any(|it| it.header.is_imported) {
         let text = format!("an import or a restore has replaced this database: {taking}");
-        return Ok(Some(Doubt::new(Kind::PassedLine, text)));
+        return Ok(Some(Diagnostic::new(Kind::PassedTimeline, text)));
     }
 
     // Only a rename gives an older database the name of a newer one.
     if !namesakes.is_empty() && last.header.database_id < namesake.header.database_id {
         let text = format!("a rename has replaced this database: {taking}");
-        return Ok(Some(Doubt::new(Kind::PassedLine, text)));
+        return Ok(Some(Diagnostic::new(Kind::PassedTimeline, text)));
     }
 
     // Sizes and digests prove nothing. A client may have created all the tables again, and the first
@@ -217,7 +217,7 @@ fn check_namesakes(
         );
     }
     let text = format!("two databases seem to have had this name, or a clock was wrong: {taking}");
-    Ok(Some(Doubt::new(Kind::BeganEmpty, text)))
+    Ok(Some(Diagnostic::new(Kind::BeganEmpty, text)))
 }
 
 /// True when `cluster` has no name, and has made all its backups after the last one of a cluster
@@ -391,7 +391,7 @@ pub(super) fn choose(
     for other in newest.iter().filter(|(it, _)| !clusters.iter().any(|used| used == *it)) {
         let Alternative { flags, description } = option_for(other);
         let text = format!("passed over {flags}: {description}");
-        source.doubts.push(Doubt::new(Kind::PassedCluster, text));
+        source.diagnostics.push(Diagnostic::new(Kind::PassedCluster, text));
     }
 
     let mut gone = find_gone(&all, &clusters, newest.get(cluster.as_str()).copied(), lists);
@@ -400,22 +400,22 @@ pub(super) fn choose(
         let name = candidates.name.clone();
         if let Some(why) = gone.remove(&name) {
             let text = format!("{name} is left out, because that database {why}");
-            source.doubts.push(Doubt::new(Kind::LeftOut, text));
+            source.diagnostics.push(Diagnostic::new(Kind::LeftOut, text));
             continue;
         }
         let is_unnamed = asked.cluster.is_none() && candidates.has_only_unnamed();
         match candidates.take(if is_unnamed { &unnamed } else { &clusters }, lists) {
-            Ok(Some((Candidate { backup, header }, doubt))) => {
+            Ok(Some((Candidate { backup, header }, diagnostic))) => {
                 let saved = Saved::of_listed(request.target_of(&name), &backup, &header);
-                source.saved.push(Saved { doubts: Vec::from_iter(doubt), ..saved });
+                source.saved.push(Saved { diagnostics: Vec::from_iter(diagnostic), ..saved });
             }
             Ok(None) => {
                 let text = format!("{name} is left out: it has no backup of {cluster}");
-                source.doubts.push(Doubt::new(Kind::Stays, text));
+                source.diagnostics.push(Diagnostic::new(Kind::Stays, text));
             }
             Err(error) => {
-                let doubt = Doubt::about(name, Kind::Lacking, format!("{error:#}"));
-                source.unsaved.push(Unsaved::of(doubt));
+                let diagnostic = Diagnostic::about(name, Kind::Lacking, format!("{error:#}"));
+                source.unsaved.push(Unsaved::of(diagnostic));
             }
         }
     }

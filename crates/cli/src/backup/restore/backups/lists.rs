@@ -1,4 +1,4 @@
-//! What the lists of databases in a place say about its backups.
+//! What the lists of databases at a destination say about its backups.
 //!
 //! *Invariant*: a list speaks only of the names that it covers, and of what came before it.
 
@@ -11,7 +11,7 @@ use quire_backup::{Header, Place};
 use quire_base::DatabaseId;
 
 use super::super::Request;
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::source::{Source, Unsaved};
 
 /// One list, with its databases by id and by name.
@@ -31,7 +31,7 @@ impl List {
     }
 }
 
-/// The lists of a place, the oldest of each cluster first.
+/// The lists of a destination, the oldest of each cluster first.
 #[derive(Default)]
 pub(in crate::backup::restore) struct Lists {
     all: Vec<List>,
@@ -41,9 +41,9 @@ pub(in crate::backup::restore) struct Lists {
 
 impl Lists {
     /// Read them before the backups. A run that goes on meanwhile then adds only later files.
-    pub async fn read(place: &Place) -> Result<Lists> {
+    pub async fn read(destination: &Place) -> Result<Lists> {
         let mut lists = Lists::default();
-        for (cluster, read) in Inventory::read_all(place).await? {
+        for (cluster, read) in Inventory::read_all(destination).await? {
             match read {
                 Ok(inventory) => {
                     let positions = || inventory.databases.iter().enumerate();
@@ -106,13 +106,14 @@ impl Lists {
         for (_, error) in self.unread.iter().filter(|(of, _)| *of == cluster) {
             let text =
                 format!("{error:#}, so databases may be missing (--allow-stale accepts that)");
-            source.doubts.push(Doubt::about("the list of databases", Kind::NoList, text));
+            source.diagnostics.push(Diagnostic::about("the list of databases", Kind::NoList, text));
         }
 
         let own =
             source.saved.iter().enumerate().filter(|it| it.1.cluster.as_ref() == Some(&cluster));
         let by_id: BTreeMap<_, _> = own.filter_map(|(at, it)| Some((it.id?, at))).collect();
-        let failed = BTreeSet::from_iter(source.unsaved.iter().map(|it| it.doubt.about.clone()));
+        let failed =
+            BTreeSet::from_iter(source.unsaved.iter().map(|it| it.diagnostic.about.clone()));
         for list in self.of(&cluster) {
             for listed @ Listed { id, name, version } in &list.inventory.databases {
                 let is_last =
@@ -127,13 +128,13 @@ impl Lists {
                              version {})",
                             saved.version
                         );
-                        saved.doubts.push(Doubt::about(name, Kind::Outdated, text));
+                        saved.diagnostics.push(Diagnostic::about(name, Kind::Outdated, text));
                     }
                     None if !is_settled(list, listed) => {
                         let text = "its backups are missing (--allow-unarchived accepts that)";
-                        let doubt = Doubt::about(name, Kind::Unarchived, text);
+                        let diagnostic = Diagnostic::about(name, Kind::Unarchived, text);
                         let unsaved =
-                            Unsaved { id: Some(*id), may_stay: true, ..Unsaved::of(doubt) };
+                            Unsaved { id: Some(*id), may_stay: true, ..Unsaved::of(diagnostic) };
                         source.unsaved.push(unsaved);
                     }
                     Some(_) | None => {}

@@ -1,23 +1,23 @@
 //! Judges the end of an archive by the running cluster that has written it, or has gone on from it.
 //!
 //! *Invariant*: no database is set back to the end of its own archive while it has later commits.
-//! That end is older than the operator has asked for, as after an outage, or in a copy of the place.
+//! That end is older than the operator has asked for, as after an outage, or in copied files.
 
 use super::super::Extent;
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::running::{Present, Relation};
 use super::super::source::{End, Saved};
 use super::Planner;
 
-pub(super) const NEWER: &str = "it is newer than all that this place knows of its cluster";
+pub(super) const NEWER: &str = "it is newer than all that this destination knows of its cluster";
 
 impl Planner<'_, '_> {
-    pub(super) fn judge_end(&self, saved: &Saved) -> Option<Doubt> {
+    pub(super) fn judge_end(&self, saved: &Saved) -> Option<Diagnostic> {
         let end = saved.end.filter(|_| !self.source.is_chosen)?;
         let name = &saved.name;
         let present = self.present(name.as_str());
 
-        if present.is_some_and(|it| self.is_newer_than_place(it)) {
+        if present.is_some_and(|it| self.is_newer_than_destination(it)) {
             return Some(self.outdated(saved, NEWER));
         }
         if end == End::Dropped {
@@ -33,31 +33,37 @@ impl Planner<'_, '_> {
 
         if end == End::Off && self.request.is_one() && !self.is_missing(name.as_str()) {
             let why = format!("this is an outdated state of {name}, because its archive is off");
-            return Some(Doubt { kind: Kind::ReplacesWithEnded, ..self.outdated(saved, &why) });
+            return Some(Diagnostic {
+                kind: Kind::ReplacesWithEnded,
+                ..self.outdated(saved, &why)
+            });
         }
         let is_successor =
             matches!(self.running.relation, Relation::Recovered | Relation::Namesake);
-        (is_successor && !self.takes_own_place(saved) && self.request.place.is_some()).then(|| {
+        let is_beside = is_successor && !self.replaces_original(saved);
+        (is_beside && self.request.destination.is_some()).then(|| {
             // An operator may want just the old data, or the successor may not have got any yet.
             let text = "the running cluster has taken the place of the archived one. What it has \
-                        written since is not in this line";
-            Doubt::new(Kind::Surprise, text)
+                        written since is not in this timeline";
+            Diagnostic::new(Kind::Surprise, text)
         })
     }
 
-    fn outdated(&self, saved: &Saved, why: &str) -> Doubt {
+    fn outdated(&self, saved: &Saved, why: &str) -> Diagnostic {
         if !self.request.is_one() {
             let text = format!("{why} (--allow-stale restores its last version)");
-            return Doubt::about(&saved.name, Kind::Outdated, text);
+            return Diagnostic::about(&saved.name, Kind::Outdated, text);
         }
-        let line = saved.line().map(|it| format!("--line {} ", it.name)).unwrap_or_default();
-        let text = format!("{why}. To go back all the same, give {line}--as-of {}", saved.version);
-        Doubt::new(Kind::Outdated, text)
+        let timeline =
+            saved.timeline().map(|it| format!("--line {} ", it.name)).unwrap_or_default();
+        let text =
+            format!("{why}. To go back all the same, give {timeline}--as-of {}", saved.version);
+        Diagnostic::new(Kind::Outdated, text)
     }
 
     /// A command that has brought a dropped database back must not replace it when it is repeated.
-    fn judge_drop(&self, saved: &Saved, present: &Present) -> Option<Doubt> {
-        let is_related = self.request.is_one() && self.running.relation != Relation::Stranger;
+    fn judge_drop(&self, saved: &Saved, present: &Present) -> Option<Diagnostic> {
+        let is_related = self.request.is_one() && self.running.relation != Relation::Unrelated;
         let has_other_data = !self.awaits_data(saved, present) && present.digest != saved.digest;
         (is_related && self.has_own_name(saved) && has_other_data).then(|| {
             let name = &saved.name;
@@ -72,21 +78,21 @@ impl Planner<'_, '_> {
     fn what_followed(&self, saved: &Saved) -> Option<String> {
         let running = self.running;
         let name = saved.name.as_str();
-        let takes_own_place = self.takes_own_place(saved);
+        let replaces_original = self.replaces_original(saved);
         // The archive was complete when it was read, and its writers have gone on since.
         let is_current = |name: &str| running.archived_here.contains(name);
 
         match running.relation {
-            Relation::Stranger => None,
+            Relation::Unrelated => None,
             Relation::Same => {
                 // Its archive would have ended with a last file.
                 let Some((live_name, live)) = running.by_id(saved.id?) else {
                     return Some("that database was dropped or replaced since".to_owned());
                 };
-                if takes_own_place && live_name != name {
+                if replaces_original && live_name != name {
                     return Some(format!("that database has been renamed to {live_name} since"));
                 }
-                let is_harmless = !takes_own_place && is_current(live_name);
+                let is_harmless = !replaces_original && is_current(live_name);
                 (live.version > saved.version && !is_harmless)
                     .then(|| format!("{live_name} has version {}", live.version))
             }
@@ -94,7 +100,7 @@ impl Planner<'_, '_> {
             Relation::Recovered | Relation::Namesake => {
                 let awaits_data = running.relation == Relation::Namesake
                     && self.present(name).is_some_and(|it| self.awaits_data(saved, it));
-                let has_gone_on = takes_own_place && running.knows(name) && !awaits_data;
+                let has_gone_on = replaces_original && running.knows(name) && !awaits_data;
                 (has_gone_on && !is_current(name)).then(|| {
                     format!(
                         "{name} has gone on in the running cluster, which does not archive it here"
@@ -109,7 +115,7 @@ impl Planner<'_, '_> {
     }
 
     /// False if the saved database comes back beside the running cluster's, as a scratch copy does.
-    fn takes_own_place(&self, saved: &Saved) -> bool {
+    fn replaces_original(&self, saved: &Saved) -> bool {
         let name = saved.name.as_str();
         let is_renamed_original = self.present(name).is_some_and(|it| Some(it.id) == saved.id)
             && self.running.identity.continues(&self.source.cluster);
@@ -128,7 +134,7 @@ impl Planner<'_, '_> {
             || !(present.was_written() || is_archived || has_other_data)
     }
 
-    pub(super) fn is_newer_than_place(&self, present: &Present) -> bool {
+    pub(super) fn is_newer_than_destination(&self, present: &Present) -> bool {
         let is_unknown = self.source.known_ids.as_ref().is_some_and(|it| !it.contains(&present.id));
         is_unknown
             && !present.awaits_data()
@@ -140,7 +146,7 @@ impl Planner<'_, '_> {
     pub(super) fn may_have_later_state(&self) -> bool {
         match self.running.relation {
             _ if self.source.is_chosen => false,
-            Relation::Stranger => false,
+            Relation::Unrelated => false,
             Relation::Same | Relation::Recovered => true,
             Relation::Namesake => self.running.databases.values().any(Present::was_written),
         }

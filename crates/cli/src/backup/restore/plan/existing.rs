@@ -5,7 +5,7 @@
 use quire_base::DatabaseId;
 
 use super::super::Extent;
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::running::Present;
 use super::super::source::Saved;
 use super::{Plan, Planner};
@@ -21,13 +21,13 @@ impl<'a> Planner<'a, '_> {
                     "{name} was restored before, and keeps what was written to it since \
                      (--replace sets it back)"
                 );
-                plan.doubts.push(Doubt::new(Kind::WrittenSince, text));
+                plan.diagnostics.push(Diagnostic::new(Kind::WrittenSince, text));
             }
             plan.done.push(saved);
         } else if only_missing {
-            plan.doubts.extend(self.judge_kept(name.as_str(), saved.id));
+            plan.diagnostics.extend(self.judge_kept(name.as_str(), saved.id));
         } else {
-            plan.doubts.push(self.exists(saved, present));
+            plan.diagnostics.push(self.exists(saved, present));
         }
     }
 
@@ -37,7 +37,7 @@ impl<'a> Planner<'a, '_> {
         !self.request.is_one() && is_same
     }
 
-    fn exists(&self, saved: &Saved, present: &Present) -> Doubt {
+    fn exists(&self, saved: &Saved, present: &Present) -> Diagnostic {
         let or = match self.request.extent {
             Extent::One(_) => ", or --into with a free name",
             _ if self.is_stray(saved.id, present) => ", or rename it",
@@ -47,7 +47,7 @@ impl<'a> Planner<'a, '_> {
         };
         let name = &saved.name;
         let text = format!("the database {name} exists: use --replace to replace it{or}");
-        Doubt::new(Kind::Exists, text)
+        Diagnostic::new(Kind::Exists, text)
     }
 
     /// True when `present` is not the saved database `id`, and no operator has put it there.
@@ -59,7 +59,7 @@ impl<'a> Planner<'a, '_> {
     }
 
     /// Finds what an earlier `--only-missing` has left, once this cluster has its own backups there.
-    pub(super) fn find_left_behind(&self) -> Vec<Doubt> {
+    pub(super) fn find_left_behind(&self) -> Vec<Diagnostic> {
         let predecessors = self.running.identity.restored_from.iter();
         let partial = Vec::from_iter(predecessors.filter(|it| it.is_partial).map(|it| &it.cluster));
         let is_left = |(cluster, name): &&(String, String)| {
@@ -68,18 +68,18 @@ impl<'a> Planner<'a, '_> {
                 && partial.contains(&cluster)
                 && self.present(name).is_some_and(|it| !it.is_imported)
         };
-        let doubt = |(cluster, name): &(String, String)| {
+        let diagnostic = |(cluster, name): &(String, String)| {
             let text = format!(
                 "this cluster was restored without it. Restore it alone, with --from-cluster \
                  {cluster} --replace, or give it up with --allow-unarchived"
             );
-            Doubt::about(name, Kind::Unarchived, text)
+            Diagnostic::about(name, Kind::Unarchived, text)
         };
-        self.source.listed_by_others.iter().filter(is_left).map(doubt).collect()
+        self.source.listed_by_others.iter().filter(is_left).map(diagnostic).collect()
     }
 
     /// Judges a database that `--only-missing` keeps instead of the saved database `id`.
-    pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Doubt> {
+    pub(super) fn judge_kept(&self, name: &str, id: Option<DatabaseId>) -> Option<Diagnostic> {
         let present = self.present(name).filter(|it| self.is_stray(id, it))?;
         let takes_over = self.request.is_all()
             && !self.request.args.no_archives
@@ -93,6 +93,6 @@ impl<'a> Planner<'a, '_> {
             self.source.cluster
         );
         let is_failure = takes_over || is_gated || present.has_rows != Some(true);
-        Some(Doubt::about(name, if is_failure { Kind::Lacking } else { Kind::Stays }, text))
+        Some(Diagnostic::about(name, if is_failure { Kind::Lacking } else { Kind::Stays }, text))
     }
 }

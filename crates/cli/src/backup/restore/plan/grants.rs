@@ -1,14 +1,14 @@
 //! Judges who will reach the restored rows. A token or a role stays with its name, so a restore that
 //! gives the name to another database lets it reach other rows, which may be another customer's.
 
-use super::super::doubts::{Doubt, Kind};
+use super::super::diagnostics::{Diagnostic, Kind};
 use super::super::running::Present;
 use super::super::source::{End, Saved};
 use super::Planner;
 use crate::data::sets::some_of;
 
 impl Planner<'_, '_> {
-    pub(super) fn check_grants(&self, steps: &[&Saved]) -> Vec<Doubt> {
+    pub(super) fn check_grants(&self, steps: &[&Saved]) -> Vec<Diagnostic> {
         let mut imported = Vec::new();
         let mut others = Vec::new();
         for saved in steps.iter().filter(|it| self.running.granted.contains(it.name.as_str())) {
@@ -21,11 +21,11 @@ impl Planner<'_, '_> {
             names.push(saved.name.to_string());
         }
 
-        let mut doubts = Vec::new();
+        let mut diagnostics = Vec::new();
         if !imported.is_empty() {
             let text =
                 format!("the tokens and roles of {} reach the restored rows", some_of(&imported));
-            doubts.push(Doubt::new(Kind::GrantsOfNewCluster, text));
+            diagnostics.push(Diagnostic::new(Kind::GrantsOfNewCluster, text));
         }
         if !others.is_empty() {
             let text = format!(
@@ -34,9 +34,9 @@ impl Planner<'_, '_> {
                  those are another customer's, revoke them. If not, give --keep-tokens",
                 some_of(&others)
             );
-            doubts.push(Doubt::new(Kind::GrantsOfOthers, text));
+            diagnostics.push(Diagnostic::new(Kind::GrantsOfOthers, text));
         }
-        doubts
+        diagnostics
     }
 
     /// True while the running cluster is being filled from that of `saved`, so that its tokens are
@@ -55,7 +55,7 @@ impl Planner<'_, '_> {
             self.running.identity.continues(cluster) && id == Some(present.id)
         };
         let first = saved.lineage.as_deref().and_then(|it| it.split_once('-'));
-        // A copy under another name has no lineage, but its mark begins with its line.
+        // A copy under another name has no lineage, but its mark begins with its timeline.
         let copied = present.mark.as_deref().map(|it| it.split(['-', '@']).take(2));
         let own = saved.cluster.as_deref().zip(saved.id.map(|id| id.to_string()));
 
@@ -67,7 +67,7 @@ impl Planner<'_, '_> {
     }
 
     /// Says who can use the databases, unless the users come back with them.
-    pub(super) fn note_access(&self, steps: &[&Saved]) -> Vec<Doubt> {
+    pub(super) fn describe_access(&self, steps: &[&Saved]) -> Vec<Diagnostic> {
         let Planner { request, source, running } = *self;
         if source.settings.is_some() {
             return Vec::new();
@@ -96,6 +96,6 @@ impl Planner<'_, '_> {
                 break;
             }
         }
-        notes.into_iter().map(|text| Doubt::new(Kind::Remark, text)).collect()
+        notes.into_iter().map(|text| Diagnostic::new(Kind::Remark, text)).collect()
     }
 }

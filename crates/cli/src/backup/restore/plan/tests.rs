@@ -1,4 +1,4 @@
-//! Each row is a command, what the place and the cluster have, and what the restore does.
+//! Each row is a command, what the destination and the cluster have, and what the restore does.
 
 use clap::Parser;
 use quire_backup::{Header, Place};
@@ -35,14 +35,14 @@ fn own_cluster(databases: impl IntoIterator<Item = (&'static str, Present)>) -> 
     running
 }
 
-/// Returns the restored names, and after a semicolon each doubt with its consequence.
+/// Returns the restored names, and after a semicolon each diagnostic with its consequence.
 fn outcome(words: &str, source: &Source, running: &Running) -> String {
     let Command { args } = Command::parse_from(["restore"].into_iter().chain(words.split(' ')));
     let request = Request::of(&args).unwrap();
     let plan = make(&request, source, Some(running));
 
     let mut parts = vec![Vec::from_iter(plan.steps.iter().map(|it| it.name.as_str())).join(" ")];
-    for Doubt { kind, .. } in plan.doubts {
+    for Diagnostic { kind, .. } in plan.diagnostics {
         match kind.consequence(&request) {
             Consequence::None => {}
             consequence => parts.push(format!("{kind:?} {consequence:?}")),
@@ -56,10 +56,10 @@ fn a_database_that_exists_is_replaced_only_on_request() {
     let source = source([saved("t_a"), saved("t_b")]);
     let running = own_cluster([("t_a", Present { id: 4, version: 9, ..Present::default() })]);
     for (words, expected) in [
-        ("t_* place", "t_b; Exists Stop"),
-        ("--all place", "t_b; Exists Stop"),
-        ("--all place --only-missing", "t_b"),
-        ("t_* place --replace", "t_a t_b"),
+        ("t_* destination", "t_b; Exists Stop"),
+        ("--all destination", "t_b; Exists Stop"),
+        ("--all destination --only-missing", "t_b"),
+        ("t_* destination --replace", "t_a t_b"),
     ] {
         assert_eq!(outcome(words, &source, &running), expected, "{words}");
     }
@@ -70,9 +70,9 @@ fn a_repeated_restore_goes_on_where_it_was() {
     let source = source([saved("t_a"), saved("t_b")]);
     let restored =
         |version| Present { id: 9, version, mark: Some(saved("t_a").mark), ..Present::default() };
-    assert_eq!(outcome("--all place", &source, &own_cluster([("t_a", restored(1))])), "t_b");
+    assert_eq!(outcome("--all destination", &source, &own_cluster([("t_a", restored(1))])), "t_b");
     let written = own_cluster([("t_a", restored(2))]);
-    assert_eq!(outcome("--all place", &source, &written), "t_b; WrittenSince Warn");
+    assert_eq!(outcome("--all destination", &source, &written), "t_b; WrittenSince Warn");
 }
 
 #[test]
@@ -80,12 +80,12 @@ fn tokens_stay_only_with_the_same_tenant() {
     let source = source([saved("t_a")]);
     let lineage = |it: &str| Some(format!("{OWN}-{it}"));
     for (id, lineage, words, expected) in [
-        (4, None, "t_* place --replace", "t_a"),
-        (9, lineage("4"), "t_* place --replace", "t_a"),
-        (9, lineage("5"), "t_* place --replace", "t_a; GrantsOfOthers Stop"),
-        (9, None, "t_* place --replace", "t_a; GrantsOfOthers Stop"),
-        (9, None, "t_a place --replace", "t_a; GrantsOfOthers Stop"),
-        (9, None, "t_* place --replace --keep-tokens", "t_a"),
+        (4, None, "t_* destination --replace", "t_a"),
+        (9, lineage("4"), "t_* destination --replace", "t_a"),
+        (9, lineage("5"), "t_* destination --replace", "t_a; GrantsOfOthers Stop"),
+        (9, None, "t_* destination --replace", "t_a; GrantsOfOthers Stop"),
+        (9, None, "t_a destination --replace", "t_a; GrantsOfOthers Stop"),
+        (9, None, "t_* destination --replace --keep-tokens", "t_a"),
     ] {
         let mut running = own_cluster([("t_a", Present { id, lineage, ..Present::default() })]);
         running.granted.insert("t_a".to_owned());
@@ -95,8 +95,8 @@ fn tokens_stay_only_with_the_same_tenant() {
 
 #[test]
 fn the_end_of_an_archive_sets_no_later_database_back() {
-    let one = "shop place --as-of latest --replace";
-    let all = "--all place --as-of latest --replace";
+    let one = "shop destination --as-of latest --replace";
+    let all = "--all destination --as-of latest --replace";
     for (end, version, words, expected) in [
         (End::Open, 5, one, "shop"),
         (End::Open, 6, one, "shop; Outdated Stop"),
@@ -115,7 +115,7 @@ fn the_end_of_an_archive_sets_no_later_database_back() {
 
 #[test]
 fn only_data_that_was_meant_to_be_kept_fails_a_restore() {
-    let all = "--all place --as-of latest";
+    let all = "--all destination --as-of latest";
     for (kind, words, expected) in [
         (Kind::NotKept, all, "shop; NotKept Note"),
         (Kind::Unarchived, all, "shop; Unarchived Fail"),
@@ -123,7 +123,7 @@ fn only_data_that_was_meant_to_be_kept_fails_a_restore() {
         (Kind::Lacking, &format!("{all} --allow-unarchived"), "shop; Lacking Fail"),
     ] {
         let mut source = source([saved("shop")]);
-        source.unsaved.push(Unsaved::of(Doubt::about("cache", kind, "")));
+        source.unsaved.push(Unsaved::of(Diagnostic::about("cache", kind, "")));
         assert_eq!(outcome(words, &source, &Running::default()), expected, "{words}");
     }
 }
@@ -131,5 +131,5 @@ fn only_data_that_was_meant_to_be_kept_fails_a_restore() {
 #[test]
 fn the_gated_database_comes_last() {
     let running = Running { gated: Some("a".to_owned()), ..own_cluster([]) };
-    assert_eq!(outcome("--all place", &source([saved("a"), saved("b")]), &running), "b a");
+    assert_eq!(outcome("--all destination", &source([saved("a"), saved("b")]), &running), "b a");
 }

@@ -6,7 +6,7 @@ use quire_backup::history::Alternative;
 use super::Request;
 use crate::data::upload::cause_of;
 
-/// Of several doubts that stop a restore, the first in this order is named.
+/// Of several diagnostics that stop a restore, the first in this order is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     /// A database has the name, and may not be replaced.
@@ -15,8 +15,8 @@ pub(super) enum Kind {
     NoRoom,
     /// The data is of another cluster than the named one whose databases it would replace.
     OtherCluster,
-    /// `--write-to` names a place that the archived cluster did not use.
-    UnknownPlace,
+    /// `--write-to` names a destination that the archived cluster did not use.
+    UnknownDestination,
     /// The tokens and roles of a name may be another customer's than the restored rows.
     GrantsOfOthers,
     /// A new cluster has got its tokens or roles before its databases.
@@ -24,13 +24,13 @@ pub(super) enum Kind {
     /// The cluster would write encrypted data out without encryption.
     PlainCopies,
 
-    /// The database has had later commits than the place, or may have had.
+    /// The database has had later commits than the destination, or may have had.
     Outdated,
     /// The last version is wanted of an archive that was turned off, and would replace a database.
     ReplacesWithEnded,
     /// A cluster that may have succeeded the archived one has made a later backup.
     LaterBackup,
-    /// The place lacks its list of databases, which would show the loss of other files.
+    /// The destination lacks its list of databases, which would show the loss of other files.
     NoList,
     /// A database existed, and has neither an archive nor a backup.
     Unarchived,
@@ -39,7 +39,7 @@ pub(super) enum Kind {
     /// Its files are encrypted for another key than was given.
     NoKey,
 
-    /// A database is not in the place, but the running cluster still has it.
+    /// A database is not at the destination, but the running cluster still has it.
     Stays,
     /// An earlier restore has brought a database back, and it was written since.
     WrittenSince,
@@ -56,9 +56,9 @@ pub(super) enum Kind {
     NotKept,
     /// A database did not exist at the wanted time.
     LeftOut,
-    /// A cluster, a line or a backup was passed over.
+    /// A cluster, a timeline or a backup was passed over.
     PassedCluster,
-    PassedLine,
+    PassedTimeline,
     /// A database has had another name since.
     Renamed,
     /// The restore has changed this setting of a database.
@@ -85,7 +85,7 @@ impl Kind {
 
         let args = request.args;
         match self {
-            Exists | NoRoom | OtherCluster | UnknownPlace => Stop,
+            Exists | NoRoom | OtherCluster | UnknownDestination => Stop,
 
             GrantsOfOthers | GrantsOfNewCluster if args.keep_tokens => None,
             PlainCopies if args.allow_plain => None,
@@ -100,40 +100,40 @@ impl Kind {
             LaterBackup | NoList | Unarchived => Fail,
 
             Stays | WrittenSince | Ended | BeganEmpty | Damaged | Surprise => Warn,
-            NotKept | LeftOut | PassedCluster | PassedLine | Renamed | SettingChanged(_)
+            NotKept | LeftOut | PassedCluster | PassedTimeline | Renamed | SettingChanged(_)
             | Remark => Note,
         }
     }
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Doubt {
+pub(super) struct Diagnostic {
     pub kind: Kind,
-    /// What is not back if the doubt is a failure. Empty if `text` is a whole sentence.
+    /// What is not back if the diagnostic is a failure. Empty if `text` is a whole sentence.
     pub about: String,
     pub text: String,
     /// The flags with which the operator can settle it.
     pub options: Vec<Alternative>,
 }
 
-impl Doubt {
-    pub(super) fn new(kind: Kind, text: impl ToString) -> Doubt {
-        Doubt::about("", kind, text)
+impl Diagnostic {
+    pub(super) fn new(kind: Kind, text: impl ToString) -> Diagnostic {
+        Diagnostic::about("", kind, text)
     }
 
-    pub(super) fn about(about: impl ToString, kind: Kind, text: impl ToString) -> Doubt {
-        Doubt { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
+    pub(super) fn about(about: impl ToString, kind: Kind, text: impl ToString) -> Diagnostic {
+        Diagnostic { kind, about: about.to_string(), text: text.to_string(), options: Vec::new() }
     }
 
-    pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Doubt {
+    pub(super) fn of_error(about: impl ToString, error: &anyhow::Error) -> Diagnostic {
         // Of several databases, others may have been changed.
         let cause = cause_of(error);
         let kind = if cause.is::<KeyError>() { Kind::NoKey } else { Kind::Lacking };
-        Doubt::about(about, kind, format!("{cause:#}"))
+        Diagnostic::about(about, kind, format!("{cause:#}"))
     }
 }
 
-impl std::fmt::Display for Doubt {
+impl std::fmt::Display for Diagnostic {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         if !self.about.is_empty() {
             write!(f, "{}: ", self.about)?;

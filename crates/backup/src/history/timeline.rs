@@ -1,11 +1,11 @@
-//! A line, and the files that it consists of.
+//! A timeline, and the files that it consists of.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use quire_base::DatabaseId;
 
-use super::facts::{Facts, Known};
+use super::manifest::{Known, Manifest};
 use super::name::{Kind, Link, Name};
 use super::segment::Position;
 use crate::place::Place;
@@ -13,11 +13,11 @@ use crate::place::Place;
 /// A backup or a segment, as a listing shows it.
 pub(super) struct File {
     pub name: Name,
-    pub place: Place,
+    pub path: Place,
     pub bytes: u64,
 }
 
-/// A file of a line. Its versions above `to` belong to another line.
+/// A file of a timeline. Its versions above `to` belong to another timeline.
 #[derive(Clone)]
 pub(super) struct Piece {
     pub file: Arc<File>,
@@ -39,11 +39,11 @@ pub(crate) struct Succession {
 
 /// One unbroken history of a database: a run, with the runs that it continues.
 #[derive(Clone)]
-pub struct Line {
-    /// `CLUSTER-ID`, and the run if the database has several lines.
+pub struct Timeline {
+    /// `CLUSTER-ID`, and the run if the database has several timelines.
     pub name: String,
     pub(super) directory: Place,
-    /// How the run began that has replaced this line.
+    /// How the run began that has replaced this timeline.
     pub(super) replaced_by: Option<Link>,
     /// Ordered by their first version, and the longest first.
     pub(super) pieces: Vec<Piece>,
@@ -55,9 +55,10 @@ pub struct Line {
     pub(super) tip: Option<Arc<File>>,
     /// True when its database has several histories, of which none has replaced the others.
     pub(super) is_forked: bool,
-    /// The end of `tip`, and the facts of its cluster. Only a survey of the place reads them.
+    /// The end of `tip`, and the manifest of its cluster. Only a survey of the destination reads
+    /// them.
     pub(super) end: Option<Position>,
-    pub(super) facts: Option<Arc<Facts>>,
+    pub(super) manifest: Option<Arc<Manifest>>,
     /// After a fork of the cluster: its first version that not all copies have.
     pub(super) disputed_from: Option<u64>,
     /// If its cluster was recovered: the index after the last log entry that the recovery has kept.
@@ -66,11 +67,11 @@ pub struct Line {
     pub(super) begin: Option<Position>,
     /// Set if its cluster has a successor, which was restored to replace it.
     pub(super) succession: Option<Arc<Succession>>,
-    /// In a survey of one name: the other clusters that had such a database, but have no line of it.
-    pub(super) namesakes: Vec<Arc<Facts>>,
+    /// In a survey of one name: other clusters that had such a database, but no timeline here.
+    pub(super) namesakes: Vec<Arc<Manifest>>,
 }
 
-impl Line {
+impl Timeline {
     pub fn cluster(&self) -> &str {
         self.name.split('-').next().unwrap_or_default()
     }
@@ -95,25 +96,25 @@ impl Line {
     }
 
     pub(crate) fn known(&self) -> Option<&Known> {
-        self.facts.as_ref()?.database(self.id())
+        self.manifest.as_ref()?.database(self.id())
     }
 
-    /// True when its cluster has recorded that the database is no longer archived at this place.
+    /// True when the manifest says that the database is no longer archived at this destination.
     pub fn is_off(&self) -> bool {
-        self.known().is_some() && self.noted_version().is_none()
+        self.known().is_some() && self.manifest_version().is_none()
     }
 
     /// Returns the version that the archive must have, according to the manifest.
-    pub(super) fn noted_version(&self) -> Option<u64> {
-        self.facts.as_ref()?.archived.get(&self.id()).copied()
+    pub(super) fn manifest_version(&self) -> Option<u64> {
+        self.manifest.as_ref()?.archived.get(&self.id()).copied()
     }
 
     /// Returns the file of its last backup.
     pub fn last_backup(&self) -> Option<&Place> {
-        self.backups().next_back().map(|it| &it.file.place)
+        self.backups().next_back().map(|it| &it.file.path)
     }
 
-    /// Returns the place that has its archive.
+    /// Returns the destination that has its archive.
     pub fn destination(&self) -> Option<Place> {
         self.directory.parent()?.parent()
     }

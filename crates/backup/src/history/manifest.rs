@@ -18,7 +18,7 @@ use quire_base::DatabaseId;
 use super::name::RANDOM_BITS;
 use super::root::root_of;
 use crate::format::{Predecessor, format_of};
-use crate::place::{Place, PlaceError};
+use crate::place::{DestinationError, Place};
 
 const FORMAT: u32 = 1;
 
@@ -36,7 +36,7 @@ const EARLIER_NAMES_MAX: usize = 8;
 const READS_MAX: usize = 4;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
+pub struct Manifest {
     format: u32,
     pub cluster: String,
     /// The name that an operator has given to the cluster.
@@ -50,7 +50,7 @@ pub struct Facts {
     pub written_ms: u64,
     /// The index after the last log entry that this leader had applied.
     pub next_index: u64,
-    /// The archives that are on at this place, each with a version that it must have.
+    /// The archives that are on at this destination, each with a version that it must have.
     pub archived: BTreeMap<DatabaseId, u64>,
     /// Ordered by id.
     pub databases: Vec<Known>,
@@ -86,7 +86,7 @@ pub struct Known {
     pub since_ms: u64,
     /// The first time at which it was found dropped or replaced.
     pub until_ms: Option<u64>,
-    /// The time that its archive at this place keeps, or kept last.
+    /// The time that its archive at this destination keeps, or kept last.
     pub keep_ms: Option<u64>,
 }
 
@@ -145,10 +145,10 @@ impl Leader {
     }
 }
 
-impl Facts {
-    /// Makes the facts of a cluster without a name and without databases.
-    pub fn new(cluster: &str) -> Facts {
-        Facts { format: FORMAT, cluster: cluster.to_owned(), ..Facts::default() }
+impl Manifest {
+    /// Makes the manifest of a cluster without a name and without databases.
+    pub fn new(cluster: &str) -> Manifest {
+        Manifest { format: FORMAT, cluster: cluster.to_owned(), ..Manifest::default() }
     }
 
     pub fn database(&self, id: DatabaseId) -> Option<&Known> {
@@ -170,14 +170,14 @@ impl Facts {
     }
 
     /// True when this manifest is of a later leader that has in its log all that `earlier` knew.
-    pub(crate) fn succeeds(&self, earlier: &Facts) -> bool {
+    pub(crate) fn succeeds(&self, earlier: &Manifest) -> bool {
         let next = self.leader_after(earlier.token());
         next.is_some_and(|next| earlier.next_index <= next.first_index)
     }
 
     /// True when this manifest is of another copy than the one that `token` leads now.
     /// `all` are the cluster's manifests at one destination.
-    pub fn is_rival_of(&self, token: u64, all: &[Facts]) -> bool {
+    pub fn is_of_other_copy(&self, token: u64, all: &[Manifest]) -> bool {
         self.token() != token && all.iter().all(|other| !other.succeeds(self))
     }
 
@@ -188,12 +188,12 @@ impl Facts {
     /// True when this cluster may have replaced the one that is called `name`. It has no
     /// name. And it began after `named` had ended, or later than `named` and with a restored copy
     /// of one of its databases.
-    pub(super) fn may_stand_for(&self, name: &str, named: &Facts) -> bool {
+    pub(super) fn may_stand_for(&self, name: &str, named: &Manifest) -> bool {
         if self.name.is_some() || named.name.as_deref() != Some(name) {
             return false;
         }
 
-        let since_ms = |facts: &Facts| facts.leaders.first().map_or(0, |it| it.since_ms);
+        let since_ms = |manifest: &Manifest| manifest.leaders.first().map_or(0, |it| it.since_ms);
         let is_copy = |own: &Known| {
             own.origin == Some(Origin::Imported)
                 && named.databases.iter().any(|it| it.name == own.name)
@@ -240,23 +240,23 @@ impl Facts {
     }
 
     /// Returns the part of `stored` that is also true of this copy of the cluster.
-    fn nearest_in(&self, stored: &[Facts]) -> Option<Facts> {
+    fn nearest_in(&self, stored: &[Manifest]) -> Option<Manifest> {
         let last_shared =
-            |other: &Facts| self.leaders.iter().rposition(|it| other.has_leader(it.token));
-        let is_own = |other: &Facts| other.token() == self.token() || self.succeeds(other);
+            |other: &Manifest| self.leaders.iter().rposition(|it| other.has_leader(it.token));
+        let is_own = |other: &Manifest| other.token() == self.token() || self.succeeds(other);
         let nearest = stored.iter().max_by_key(|it| (last_shared(it), is_own(it)))?;
-        let mut facts = nearest.clone();
+        let mut manifest = nearest.clone();
         if !is_own(nearest) {
             let token = self.leaders[last_shared(nearest)?].token;
             for next in [self, nearest].into_iter().filter_map(|it| it.leader_after(token)) {
-                facts.forget_from(next);
+                manifest.forget_from(next);
             }
         }
-        Some(facts)
+        Some(manifest)
     }
 
     /// Adds what an earlier leader has written. `self` is what the present one has seen.
-    fn inherit(&mut self, stored: Facts) {
+    fn inherit(&mut self, stored: Manifest) {
         for (id, version) in &mut self.archived {
             *version = stored.archived.get(id).copied().unwrap_or(0).max(*version);
         }
@@ -314,7 +314,11 @@ impl Facts {
     }
 
     /// Returns `None` if the next leader has removed the file since the listing.
-    pub(super) async fn read_file(root: &Place, name: &str, bytes: u64) -> Result<Option<Facts>> {
+    pub(super) async fn read_file(
+        root: &Place,
+        name: &str,
+        bytes: u64,
+    ) -> Result<Option<Manifest>> {
         let file = root.join(name);
         let damaged = || format!("{file} is damaged");
         let mut bytes = bytes;
@@ -341,23 +345,29 @@ impl Facts {
         };
 
         ensure!(format <= FORMAT, "{file} has format {format}, of a newer version of quire");
-        let facts: Facts = serde_json::from_slice(&json).with_context(damaged)?;
-        let is_ordered = facts.databases.is_sorted_by_key(|it| it.id);
-        ensure!(Facts::file_name(&facts.cluster, facts.token()) == name && is_ordered, damaged());
-        Ok(Some(facts))
+        let manifest: Manifest = serde_json::from_slice(&json).with_context(damaged)?;
+        let is_ordered = manifest.databases.is_sorted_by_key(|it| it.id);
+        ensure!(
+            Manifest::file_name(&manifest.cluster, manifest.token()) == name && is_ordered,
+            damaged()
+        );
+        Ok(Some(manifest))
     }
 
     /// Returns the manifests of the cluster's leaders, and the tokens of the damaged files.
-    async fn read_with_damaged(archive: &Place, cluster: &str) -> Result<(Vec<Facts>, Vec<u64>)> {
+    async fn read_with_damaged(
+        archive: &Place,
+        cluster: &str,
+    ) -> Result<(Vec<Manifest>, Vec<u64>)> {
         let root = root_of(archive);
         let mut all = Vec::new();
         let mut damaged = Vec::new();
         for entry in root.list().await? {
-            let own = Facts::parse_name(&entry.name).filter(|(of, _)| *of == cluster);
+            let own = Manifest::parse_name(&entry.name).filter(|(of, _)| *of == cluster);
             let Some(((_, token), bytes)) = own.zip(entry.bytes) else { continue };
-            match Facts::read_file(&root, &entry.name, bytes).await {
-                Ok(facts) => all.extend(facts),
-                Err(error) if error.is::<PlaceError>() => return Err(error),
+            match Manifest::read_file(&root, &entry.name, bytes).await {
+                Ok(manifest) => all.extend(manifest),
+                Err(error) if error.is::<DestinationError>() => return Err(error),
                 Err(error) => {
                     tracing::warn!(target: "quire::backup::history", %error, "an archive is damaged");
                     damaged.push(token);
@@ -367,28 +377,27 @@ impl Facts {
         Ok((all, damaged))
     }
 
-    /// Returns the readable manifests that the leaders of `cluster` have left in the place.
-    pub async fn read_all(archive: &Place, cluster: &str) -> Result<Vec<Facts>> {
-        Ok(Facts::read_with_damaged(archive, cluster).await?.0)
+    /// Returns the readable manifests that the leaders of `cluster` have left at the destination.
+    pub async fn read_all(archive: &Place, cluster: &str) -> Result<Vec<Manifest>> {
+        Ok(Manifest::read_with_damaged(archive, cluster).await?.0)
     }
 
-    /// Writes the facts, with the databases that the place knows from earlier leaders. Then it
-    /// removes the files of those leaders. Returns the manifests of the other copies of the
-    /// cluster.
-    pub async fn publish(mut self, archive: &Place) -> Result<Vec<Facts>> {
-        let (stored, mut damaged) = Facts::read_with_damaged(archive, &self.cluster).await?;
+    /// Writes the manifest, with the databases that the destination knows from earlier leaders.
+    /// Then it removes the files of those leaders. Returns the manifests of the other copies.
+    pub async fn publish(mut self, archive: &Place) -> Result<Vec<Manifest>> {
+        let (stored, mut damaged) = Manifest::read_with_damaged(archive, &self.cluster).await?;
         if let Some(nearest) = self.nearest_in(&stored) {
             self.inherit(nearest);
         }
-        let file = |token| root_of(archive).join(&Facts::file_name(&self.cluster, token));
+        let file = |token| root_of(archive).join(&Manifest::file_name(&self.cluster, token));
         file(self.token()).put(serde_json::to_vec(&self)?).await?;
 
         // The new file has all that those of earlier leaders had, so they can go. The files of
         // other copies stay, because they show the fork.
-        let (earlier, mut others): (Vec<Facts>, Vec<Facts>) =
+        let (earlier, mut others): (Vec<Manifest>, Vec<Manifest>) =
             stored.into_iter().partition(|it| self.succeeds(it));
         damaged.retain(|token| self.leader_after(*token).is_some());
-        damaged.extend(earlier.iter().map(Facts::token));
+        damaged.extend(earlier.iter().map(Manifest::token));
         for token in damaged {
             // A file that stays, as in a bucket that forbids removals, misleads no reader.
             let _ = file(token).remove().await;
