@@ -151,6 +151,7 @@ struct Stamp {
 }
 
 /// Reads the log forwards for one database.
+#[derive(Default)]
 pub(super) struct Cursor {
     database: DatabaseId,
     /// Index of the next entry to look at.
@@ -172,16 +173,7 @@ pub(super) struct Cursor {
 impl Cursor {
     /// Returns a cursor at the index `next`. It knows no time until it meets a stamp.
     pub(super) fn new(database: DatabaseId, next: u64) -> Cursor {
-        Cursor {
-            database,
-            next,
-            unread: VecDeque::new(),
-            stamp: None,
-            staged: None,
-            last_name: None,
-            has_skipped: false,
-            may_lack_commits: false,
-        }
+        Cursor { database, next, ..Cursor::default() }
     }
 
     /// Returns a cursor for the commits after `moment`. If a large delta is on its way, the cursor
