@@ -31,7 +31,7 @@ pub(super) async fn follow(
     let length = answer.as_ref().map_or(Some(0), |it| it.body().size_hint().exact());
     let Some(length) = length else { return answer };
     if let Some(shown) = shown {
-        call.relayed().forget(shown.stream());
+        call.services().relayed.forget(shown.stream());
     }
     if closes {
         return answer;
@@ -44,7 +44,7 @@ pub(super) async fn follow(
         && let Ok(baton) = Baton::parse(text)
         && baton.carried.in_transaction
     {
-        call.relayed().note(baton.stream(), text, call);
+        call.services().relayed.note(baton.stream(), text, call);
     }
     Ok(Response::from_parts(head, Body::from(body)))
 }

@@ -5,14 +5,13 @@
 
 use std::sync::Arc;
 
-use axum::extract::State;
 use axum::response::Response;
 use futures::FutureExt as _;
 
 use super::keys::{Keyed, check_opening, executed};
 use super::messages::{Cursor, Pipeline, RequestKind, Single};
 use super::run::{self, Run};
-use super::streams::{Baton, Purpose, Stream, StreamEnd, Streams};
+use super::streams::{Baton, Purpose, Stream, StreamEnd};
 use super::{relayed, repeat};
 use crate::server::http::output::{Output, respond};
 use crate::server::http::problem::{
@@ -28,10 +27,7 @@ use quire_base::sql::{self, Control};
 const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
-pub(in crate::server) async fn pipeline(
-    State(streams): State<Arc<Streams>>,
-    call: HttpRequest,
-) -> Answer {
+pub(in crate::server) async fn pipeline(call: HttpRequest) -> Answer {
     call.admit().await?;
     let pipeline: Arc<Pipeline> = Arc::new(call.read_json().await?);
     let baton = pipeline.baton.as_deref().map(Baton::parse).transpose()?;
@@ -47,7 +43,7 @@ pub(in crate::server) async fn pipeline(
         judge: &judge,
         controls: &controls,
     };
-    let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
+    let answer = with_stream(&call, wanted, JSON, |run, out| {
         let pipeline = pipeline.clone();
         async move { run.pipeline(&pipeline, out).await }
     });
@@ -130,10 +126,7 @@ fn fail_each(
     typed(JSON, format!(r#"{{"results":[{results}],"baton":"{baton}","base_url":null}}"#))
 }
 
-pub(in crate::server) async fn cursor(
-    State(streams): State<Arc<Streams>>,
-    call: HttpRequest,
-) -> Answer {
+pub(in crate::server) async fn cursor(call: HttpRequest) -> Answer {
     call.admit().await?;
     let cursor: Arc<Cursor> = Arc::new(call.read_json().await?);
     let baton = cursor.baton.as_deref().map(Baton::parse).transpose()?;
@@ -148,7 +141,7 @@ pub(in crate::server) async fn cursor(
         judge: &judge,
         controls: &controls,
     };
-    let answer = with_stream(&streams, &call, wanted, "text/plain", |run, out| {
+    let answer = with_stream(&call, wanted, "text/plain", |run, out| {
         let cursor = cursor.clone();
         async move { run.cursor(&cursor.batch, out).await }
     });
@@ -156,16 +149,13 @@ pub(in crate::server) async fn cursor(
 }
 
 /// Serves `v1/execute` and `v1/batch`: one request on a stream of its own.
-pub(in crate::server) async fn single(
-    State(streams): State<Arc<Streams>>,
-    call: HttpRequest,
-) -> Answer {
+pub(in crate::server) async fn single(call: HttpRequest) -> Answer {
     call.admit().await?;
     let single: Arc<Single> = Arc::new(call.read_json().await?);
     let judge = || repeat::of_single(&single);
     let controls = &Controls::default;
     let wanted = Wanted { baton: None, only_closes: false, closes: true, judge: &judge, controls };
-    let answer = with_stream(&streams, &call, wanted, JSON, |run, out| {
+    let answer = with_stream(&call, wanted, JSON, |run, out| {
         let single = single.clone();
         async move { run.single(&single, out).await }
     });
@@ -187,12 +177,12 @@ struct Wanted<'a> {
 /// Answers with `work` on the wanted stream, or has the stream's member answer. If the stream is
 /// gone, the leader replaces it.
 async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'static>(
-    streams: &Arc<Streams>,
     call: &HttpRequest,
     wanted: Wanted<'_>,
     content_type: &'static str,
     work: impl Fn(Run, Output) -> F,
 ) -> Answer {
+    let streams = &call.services().streams;
     let answer = |run| {
         // The request keeps its permit and its memory until a long answer has ended.
         let (call, work) = (call.clone(), &work);

@@ -11,7 +11,6 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::Arc;
 
-use axum::extract::State;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::BoxFuture;
@@ -30,7 +29,6 @@ use quire_base::wake_self::polled_again;
 use quire_base::{Permission, limits};
 
 use super::messages::{RequestKind, StreamRequest};
-use super::streams::Streams;
 use crate::server::client::lone::late::{Lone, Lost};
 use crate::server::client::lone::order::{Order, Turn};
 use lane::{Job, Lane};
@@ -74,10 +72,7 @@ enum MessageKind {
 }
 
 /// Upgrades the connection. The caller shows its token in its first message.
-pub(in crate::server) async fn upgrade(
-    State(streams): State<Arc<Streams>>,
-    call: HttpRequest,
-) -> Answer {
+pub(in crate::server) async fn upgrade(call: HttpRequest) -> Answer {
     call.database()?;
     let (response, upgraded) = transport::accept(&call)?;
     let serve = {
@@ -85,7 +80,7 @@ pub(in crate::server) async fn upgrade(
         async move {
             let account = call.member().memory().open_account();
             let frame_bytes = call.context().frame_bytes_max;
-            let hello = async |first: Message| Socket::open(streams, &call, &account, first).await;
+            let hello = async |first: Message| Socket::open(&call, &account, first).await;
             let serve = |socket: Socket, reader, replies| socket.serve(reader, replies);
             polled_again(pin!(transport::run(upgraded, &account, frame_bytes, hello, serve))).await;
         }
@@ -103,7 +98,6 @@ struct OpenStream {
 }
 
 struct Socket {
-    streams: Arc<Streams>,
     /// The request that has opened the socket, with the token of the last hello.
     call: HttpRequest,
     account: Arc<Account>,
@@ -122,7 +116,6 @@ struct Socket {
 impl Socket {
     /// Checks the first message, which must be a hello.
     async fn open(
-        streams: Arc<Streams>,
         call: &HttpRequest,
         account: &Arc<Account>,
         first: Message,
@@ -133,7 +126,6 @@ impl Socket {
             return Err(Closing::wrong("the first message must be a hello"));
         }
         Ok(Socket {
-            streams,
             call: identify(call, hello.jwt).await?,
             account: account.clone(),
             permits: Arc::new(Semaphore::new(PERMITS)),
@@ -324,7 +316,7 @@ impl Socket {
             return Err(Closing::wrong("a stream with this stream_id is open"));
         }
 
-        let lane = Lane::new(self.streams.clone(), self.call.clone(), self.account.clone(), lone);
+        let lane = Lane::new(self.call.clone(), self.account.clone(), lone);
         lanes.unbounded_send(Box::pin(lane.run(jobs, replies.clone()))).map_err(|_| Closing::Gone)
     }
 

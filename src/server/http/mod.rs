@@ -55,6 +55,7 @@ use crate::metrics::{Histogram, series};
 use quire_base::limits;
 
 use super::context::ConnectionContext;
+use super::hrana::Streams;
 use super::net::accepted::{Accepted, Counted, Origin};
 use super::net::sockets::{CLOSED_FOR_ANOTHER, WatchedStream};
 use request::{Arrival, HttpConnection, Services, UnreadBody};
@@ -85,9 +86,10 @@ impl Http {
         let sql_durations = durations_of("sql");
         let other_durations = durations_of("other");
 
-        let router = router::build(routes::routes(), &context);
+        let router = router::build(routes::routes());
         let router_for_pages = router.clone().layer(origins::cors());
         let services = Arc::new(Services {
+            streams: Streams::new(&context.member),
             context,
             stopping,
             forwarder: Default::default(),

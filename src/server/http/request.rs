@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{FromRef, FromRequest, FromRequestParts as _, RawPathParams, Request};
+use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -39,6 +39,7 @@ use crate::metrics::series;
 use crate::server::client::records::SessionRecord;
 use crate::server::client::{Client, Protocol, memory};
 use crate::server::context::ConnectionContext;
+use crate::server::hrana::Streams;
 use crate::server::net::accepted::Origin;
 use crate::server::net::sockets::ConnectionPermit;
 use quire_backup::owner::cluster_name;
@@ -82,6 +83,7 @@ const ITEM_BYTES: usize = 128;
 pub(crate) struct Services {
     pub context: Arc<ConnectionContext>,
     pub stopping: watch::Receiver<bool>,
+    pub streams: Arc<Streams>,
     pub forwarder: Forwarder,
     pub relayed: RelayedTransactions,
     pub generations: Generations,
@@ -193,23 +195,20 @@ impl UnreadBody {
     }
 }
 
-impl<S: Send + Sync> FromRequest<S> for HttpRequest
-where
-    Traits: FromRef<S>,
-{
+impl FromRequest<Traits> for HttpRequest {
     type Rejection = Problem;
 
-    async fn from_request(request: Request, state: &S) -> Result<HttpRequest, Problem> {
+    async fn from_request(request: Request, traits: &Traits) -> Result<HttpRequest, Problem> {
         let (mut head, _) = request.into_parts();
         let Some(arrival) = head.extensions.remove::<Arrival>() else {
             return Err(Problem::unavailable("UNAVAILABLE", "the request has no connection"));
         };
-        let Ok(variables) = RawPathParams::from_request_parts(&mut head, state).await else {
+        let Ok(variables) = RawPathParams::from_request_parts(&mut head, traits).await else {
             return Err(Problem::bad("BAD_REQUEST", "the path is not UTF-8"));
         };
 
         let name = variables.iter().find(|(key, _)| *key == "name").map(|(_, it)| it.to_owned());
-        HttpRequest::new(arrival, head, name, Traits::from_ref(state)).await
+        HttpRequest::new(arrival, head, name, *traits).await
     }
 }
 
@@ -389,16 +388,8 @@ impl RequestParts {
         &self.context().member
     }
 
-    pub(super) fn event_lags(&self) -> &tokio::sync::Mutex<Lags> {
-        &self.connection.services.event_lags
-    }
-
-    pub(crate) fn relayed(&self) -> &RelayedTransactions {
-        &self.connection.services.relayed
-    }
-
-    pub(super) fn generations(&self) -> &Generations {
-        &self.connection.services.generations
+    pub(crate) fn services(&self) -> &Services {
+        &self.connection.services
     }
 
     /// Returns the connection on which the client has sent the request, also to another member.
@@ -409,7 +400,7 @@ impl RequestParts {
 
     /// Waits until the node stops.
     pub(crate) fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut stopping = self.connection.services.stopping.clone();
+        let mut stopping = self.services().stopping.clone();
         async move { drop(stopping.wait_for(|stop| *stop).await) }
     }
 

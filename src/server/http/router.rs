@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use axum::extract::{FromRef, FromRequestParts, Path, Request};
+use axum::extract::{FromRequestParts, Path, Request};
 use axum::handler::Handler;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, MethodRouter};
@@ -13,9 +13,6 @@ use futures::future::BoxFuture;
 use hyper::http::request::Parts;
 use hyper::http::{StatusCode, Uri};
 use serde::de::DeserializeOwned;
-
-use crate::server::context::ConnectionContext;
-use crate::server::hrana::Streams;
 
 use super::options::{self, Options};
 use super::problem::Problem;
@@ -31,43 +28,35 @@ type Responding = BoxFuture<'static, Response>;
 pub(super) struct Operation {
     traits: Traits,
     method: MethodFilter,
-    handler: Arc<dyn Fn(Request, RouteState) -> Responding + Send + Sync>,
-}
-
-/// What a handler can extract, beside its request.
-#[derive(Clone)]
-pub(super) struct RouteState {
-    traits: Traits,
-    context: Arc<ConnectionContext>,
-    streams: Arc<Streams>,
+    handler: Arc<dyn Fn(Request, Traits) -> Responding + Send + Sync>,
 }
 
 /// Marks the response of an operation that runs SQL, for the metric of durations.
 #[derive(Clone, Copy)]
 pub(super) struct RanSql;
 
-pub(super) fn get<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
+pub(super) fn get<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::GET, handler).only_reads().options(&options::OF_READ)
 }
 
-pub(super) fn put<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
+pub(super) fn put<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::PUT, handler)
 }
 
-pub(super) fn post<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
+pub(super) fn post<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::POST, handler)
 }
 
-pub(super) fn delete<T>(handler: impl Handler<T, RouteState, Future = Responding>) -> Operation {
+pub(super) fn delete<T>(handler: impl Handler<T, Traits, Future = Responding>) -> Operation {
     Operation::new(MethodFilter::DELETE, handler).options(&options::OF_REMOVAL)
 }
 
 impl Operation {
     fn new<T>(
         method: MethodFilter,
-        handler: impl Handler<T, RouteState, Future = Responding>,
+        handler: impl Handler<T, Traits, Future = Responding>,
     ) -> Operation {
-        let handler = Arc::new(move |request, state| handler.clone().call(request, state));
+        let handler = Arc::new(move |request, traits| handler.clone().call(request, traits));
         Operation { traits: Traits::default(), method, handler }
     }
 
@@ -102,24 +91,6 @@ async fn serve(responding: Responding, runs_sql: bool) -> Response {
     response
 }
 
-impl FromRef<RouteState> for Traits {
-    fn from_ref(state: &RouteState) -> Traits {
-        state.traits
-    }
-}
-
-impl FromRef<RouteState> for Arc<ConnectionContext> {
-    fn from_ref(state: &RouteState) -> Arc<ConnectionContext> {
-        state.context.clone()
-    }
-}
-
-impl FromRef<RouteState> for Arc<Streams> {
-    fn from_ref(state: &RouteState) -> Arc<Streams> {
-        state.streams.clone()
-    }
-}
-
 /// Like axum's `Path`, but it refuses with a [`Problem`], as all routes do.
 pub(super) struct Variables<T>(pub T);
 
@@ -134,15 +105,13 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Variabl
     }
 }
 
-pub(super) fn build(routes: Vec<Route>, context: &Arc<ConnectionContext>) -> axum::Router {
-    let streams = Streams::new(&context.member);
+pub(super) fn build(routes: Vec<Route>) -> axum::Router {
     let mut router = axum::Router::new();
     for (path, operations) in routes {
         let mut methods = MethodRouter::new();
         for Operation { traits, method, handler } in operations {
-            let state = RouteState { traits, context: context.clone(), streams: streams.clone() };
             methods = methods.on(method, move |request: Request| {
-                serve(handler(request, state), traits.runs_sql)
+                serve(handler(request, traits), traits.runs_sql)
             });
         }
         router = router.route(&path, methods);

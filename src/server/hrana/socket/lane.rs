@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract;
 use futures::StreamExt as _;
 use futures::channel::mpsc;
 use http_body_util::BodyExt as _;
@@ -28,7 +27,7 @@ use crate::server::client::memory::charge_result;
 use crate::server::hrana::messages::{RequestKind, StreamRequest};
 use crate::server::hrana::requests::{cursor, pipeline};
 use crate::server::hrana::run::Run;
-use crate::server::hrana::streams::{Baton, Stream, StreamEnd, Streams};
+use crate::server::hrana::streams::{Baton, Stream, StreamEnd};
 use crate::server::http::output::{Output, PIECE_BYTES};
 use crate::server::http::problem::{
     Answer, NOT_LEADER, OUTCOME_UNKNOWN, Problem, TRANSACTION_LOST,
@@ -101,7 +100,6 @@ enum State {
 
 /// One stream of a socket.
 pub(super) struct Lane {
-    streams: Arc<Streams>,
     call: HttpRequest,
     account: Arc<Account>,
     state: State,
@@ -111,13 +109,8 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    pub(super) fn new(
-        streams: Arc<Streams>,
-        call: HttpRequest,
-        account: Arc<Account>,
-        lone: Lone,
-    ) -> Lane {
-        Lane { streams, call, account, state: State::Blank, cursor: None, lone }
+    pub(super) fn new(call: HttpRequest, account: Arc<Account>, lone: Lone) -> Lane {
+        Lane { call, account, state: State::Blank, cursor: None, lone }
     }
 
     /// Answers requests until their queue is closed.
@@ -356,9 +349,7 @@ impl Lane {
         requests: &[&StreamRequest],
     ) -> Result<(Option<Outcome>, Held), Fault> {
         let body = json!({ "baton": self.baton()?, "requests": requests });
-        let answer =
-            pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body))
-                .await;
+        let answer = pipeline(self.call.post("v3/pipeline", &body)).await;
         let mut body = AnswerBody::of(answer, &self.account).await?;
         body.read_to_end().await?;
 
@@ -373,7 +364,7 @@ impl Lane {
         if let State::Here { .. } = self.state
             && let State::Here { run, .. } = std::mem::replace(&mut self.state, State::Blank)
         {
-            let ticket = self.streams.reserve(&self.call.client)?;
+            let ticket = self.call.services().streams.reserve(&self.call.client)?;
             self.state = State::Baton(run.into_baton(ticket));
         }
 
@@ -390,8 +381,7 @@ impl Lane {
         out: &mut Output,
     ) -> Result<(), Fault> {
         let body = json!({ "baton": self.baton()?, "batch": request.batch });
-        let answer =
-            cursor(extract::State(self.streams.clone()), self.call.post("v3/cursor", &body)).await;
+        let answer = cursor(self.call.post("v3/cursor", &body)).await;
         let mut entries = AnswerBody::of(answer, &self.account).await?;
 
         // The first line has the next baton, and each later line has an entry.
@@ -434,8 +424,7 @@ impl Lane {
             return None;
         };
         let body = json!({ "baton": baton, "requests": [{ "type": "close" }] });
-        let close =
-            pipeline(extract::State(self.streams.clone()), self.call.post("v3/pipeline", &body));
+        let close = pipeline(self.call.post("v3/pipeline", &body));
         // If this request fails, the stream expires at the leader.
         Some(async { drop(close.await) })
     }

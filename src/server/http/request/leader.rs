@@ -255,7 +255,7 @@ impl HttpRequest {
     /// Asks the member `to` about itself, with a GET of `path` in this caller's name. The caller
     /// limits the time.
     pub(crate) async fn ask_member(&self, to: NodeId, path: &str) -> Option<serde_json::Value> {
-        let Services { forwarder, context, .. } = &*self.connection.services;
+        let Services { forwarder, context, .. } = self.services();
         let link = forwarder.link(context, Recipient { id: to, is_leader: false }).await.ok()?;
         let request = Request::get(format!("http://member{path}"));
         let request = request.header(CALLER_HEADER, self.caller_header()?).body(Full::default());
@@ -274,7 +274,7 @@ impl HttpRequest {
         if self.is_forwarded {
             return Err(Unanswered::NotExecuted);
         }
-        let Services { forwarder, context, .. } = &*self.connection.services;
+        let Services { forwarder, context, .. } = self.services();
         let link = self.unless_ended(forwarder.link(context, to)).await;
         link.unwrap_or(Err(Unanswered::NotExecuted))
     }
@@ -320,7 +320,7 @@ impl HttpRequest {
 
     async fn send(&self, link: Link, attempt: Option<Attempt>) -> Result<Response, Unanswered> {
         let request = self.to_member(attempt).ok_or(Unanswered::NotExecuted)?;
-        let Services { forwarder, context, .. } = &*self.connection.services;
+        let Services { forwarder, context, .. } = self.services();
         let to = link.to;
         let sent = self.unless_ended(forwarder.send(context, link, request));
         let (head, mut body) = sent.await.unwrap_or(Err(Unanswered::Lost))?.into_parts();
@@ -344,7 +344,7 @@ impl HttpRequest {
             // read. The request keeps its permit until the answer has passed.
             let call = self.clone();
             let pass = |mut out: Output| async move {
-                let Services { forwarder, context, .. } = &*call.connection.services;
+                let Services { forwarder, context, .. } = call.services();
                 let mut frozen = Box::pin(forwarder.wait_until_frozen(context, to));
                 loop {
                     let next = async {

@@ -3,11 +3,9 @@
 //! *Invariant*: without `?leader`, every answer is this node's own, and comes even without a leader.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::Extension;
-use axum::extract::State;
 use axum::response::Response;
 use hyper::http::{HeaderValue, StatusCode, Uri};
 use serde_json::json;
@@ -48,11 +46,8 @@ pub(super) async fn ok() -> Answer {
 }
 
 /// Answers a probe. A member that asks also learns that this node honours its request ids.
-pub(super) async fn live(
-    State(context): State<Arc<ConnectionContext>>,
-    Extension(arrival): Extension<Arrival>,
-) -> Answer {
-    let mut response = with_cluster(&context, ok().await?);
+pub(super) async fn live(Extension(arrival): Extension<Arrival>) -> Answer {
+    let mut response = with_cluster(&arrival.connection.services.context, ok().await?);
     if arrival.connection.origin == Origin::Member {
         response.headers_mut().insert(forward::HONOURS_HEADER, 1.into());
         response.headers_mut().insert(forward::HRANA_KEYS_HEADER, 1.into());
@@ -61,7 +56,8 @@ pub(super) async fn live(
 }
 
 /// Answers a probe. It is no [`HttpRequest`], because a probe may use any host name and plain text.
-pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Uri) -> Answer {
+pub(super) async fn ready(Extension(arrival): Extension<Arrival>, uri: Uri) -> Answer {
+    let context = &arrival.connection.services.context;
     let must_lead = options::flag(&uri, "leader")?;
     // Some proxies cannot take a request back from a frozen leader, but a follower can.
     let must_follow = options::flag(&uri, "follower")?;
@@ -70,14 +66,14 @@ pub(super) async fn ready(State(context): State<Arc<ConnectionContext>>, uri: Ur
         Err(_) => must_lead.then(|| "this node does not lead".into()),
     };
     let why = if options::flag(&uri, "rollout")? {
-        why_no_rollout(&context, options::flag(&uri, "own")?).await
+        why_no_rollout(context, options::flag(&uri, "own")?).await
     } else {
-        why_not_ready(&context)
+        why_not_ready(context)
     };
-    let Some(why) = why.or_else(wrong_role) else { return Ok(with_cluster(&context, ok().await?)) };
+    let Some(why) = why.or_else(wrong_role) else { return Ok(with_cluster(context, ok().await?)) };
     let mut response = typed("text/plain", format!("unavailable: {why}\n"));
     *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    Ok(with_cluster(&context, response))
+    Ok(with_cluster(context, response))
 }
 
 /// Tells a client whose node it has reached, before it sends a token or a request.
@@ -200,7 +196,7 @@ async fn scrape(call: &HttpRequest) -> Answer {
     // Without a leader, a node that has just started cannot read. The other metrics must not wait.
     let backups = tokio::time::timeout(std::time::Duration::from_secs(1), last_backups(client));
     let backups = backups.await.unwrap_or_default();
-    let lags = call.event_lags().lock().await.refresh(&context.member).await;
+    let lags = call.services().event_lags.lock().await.refresh(&context.member).await;
     // One scrape at a time: each clears and fills the series of gauges.
     static SCRAPING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
     let _scraping = SCRAPING.lock();

@@ -52,7 +52,7 @@ async fn locate(
     name: &DatabaseName,
     number: Option<u32>,
 ) -> Result<(Source, u32), Problem> {
-    let mut known = call.generations().lock(call.member(), name).await;
+    let mut known = call.services().generations.lock(call.member(), name).await;
     let source = Source::now(call, name)?;
     let generation = Generation::current(&mut known, &source.present()).await?;
     if number.is_some_and(|number| !generation.has_issued(number)) {
@@ -142,7 +142,7 @@ async fn plan(
     number: u32,
     has: u32,
 ) -> Result<Plan, Problem> {
-    let mut known = call.generations().lock(call.member(), name).await;
+    let mut known = call.services().generations.lock(call.member(), name).await;
     let source = Source::now(call, name)?;
     check_page_size(&source)?;
     let now = source.present();
@@ -220,7 +220,7 @@ async fn send_frames(call: HttpRequest, wanted: Option<Wanted>) -> Answer {
             source.send_part(role, &part, &mut out, &mut put).await?;
         }
 
-        let mut known = call.generations().lock(call.member(), &name).await;
+        let mut known = call.services().generations.lock(call.member(), &name).await;
         if let Some(log) = known.as_mut().and_then(|generation| generation.log(number)) {
             log.note_sent(end);
         }

@@ -132,7 +132,8 @@ impl Source {
     pub(super) async fn part_after(&self, version: Option<u64>) -> Result<Part, Problem> {
         let pages = self.pages_after(version).await?;
         let is_small = pages.count() <= COPIED_PAGES_MAX;
-        let room = if is_small { self.call.generations().room_for(pages.count()) } else { None };
+        let generations = &self.call.services().generations;
+        let room = if is_small { generations.room_for(pages.count()) } else { None };
 
         let is_whole = matches!(pages, Pages::All(_));
         let pages: Vec<PageNo> = pages.numbers().collect();
