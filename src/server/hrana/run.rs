@@ -64,10 +64,6 @@ enum Shown<'a> {
     Entries(usize),
 }
 
-fn wrong(why: &str) -> Problem {
-    Problem::bad("BAD_REQUEST", why)
-}
-
 /// Says that a request may have been executed. libSQL's clients show the code only with status 400.
 pub(super) fn unknown(why: &str) -> Problem {
     Problem { status: StatusCode::BAD_REQUEST, ..Problem::unknown(why) }
@@ -181,7 +177,7 @@ impl Run {
                 self.announce_batch(batch);
                 self.batch(batch, around, &mut out).await
             }
-            _ => Err(wrong("the body needs either stmt or batch")),
+            _ => Err(Problem::bad_request("the body needs either stmt or batch")),
         };
         self.conclude(&out).await?;
         let of_statement = |problem| Problem { status: StatusCode::BAD_REQUEST, ..problem };
@@ -355,7 +351,7 @@ impl Run {
     /// Runs one request. Writes its field `response` with a comma, even if it fails half-way.
     async fn request(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Problem> {
         self.check_usable()?;
-        let missing = || wrong("a request lacks a field that its type needs");
+        let missing = || Problem::bad_request("a request lacks a field that its type needs");
         match request.kind {
             RequestKind::Execute => {
                 let shown = Shown::Between(r#""response":{"type":"execute","result":"#, "},");
@@ -396,7 +392,10 @@ impl Run {
                 self.is_closed = true;
                 out.put(r#""response":{"type":"close"},"#);
             }
-            _ => return Err(self.fail(wrong("only a WebSocket has this type of request"))),
+            _ => {
+                let why = "only a WebSocket has this type of request";
+                return Err(self.fail(Problem::bad_request(why)));
+            }
         }
         Ok(())
     }
@@ -406,11 +405,11 @@ impl Run {
             (Some(sql), None) => Ok(Text::Sent(sql)),
             (None, Some(id)) => {
                 let stored = self.stream.texts.get(&id).cloned();
-                let unknown = || wrong("no SQL text is stored with this sql_id");
+                let unknown = || Problem::bad_request("no SQL text is stored with this sql_id");
                 let lost = || self.stream.lost.map_or_else(unknown, StreamEnd::problem);
                 stored.map(Text::Stored).ok_or_else(lost)
             }
-            _ => Err(wrong("a statement needs either sql or sql_id")),
+            _ => Err(Problem::bad_request("a statement needs either sql or sql_id")),
         }
     }
 
@@ -418,7 +417,8 @@ impl Run {
         let Stream { texts, texts_held, .. } = &mut self.stream;
         if texts.contains_key(&id) {
             // Later statements would run the wrong text.
-            return Err(self.fail(wrong("an SQL text is already stored with this sql_id")));
+            let why = "an SQL text is already stored with this sql_id";
+            return Err(self.fail(Problem::bad_request(why)));
         }
         if texts.len() >= limits::PREPARED_STATEMENTS_MAX {
             let why = "this stream has too many stored texts";

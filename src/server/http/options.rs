@@ -194,7 +194,7 @@ pub(super) fn all(uri: &Uri) -> impl Iterator<Item = (Cow<'_, str>, Cow<'_, str>
 /// Reads the option `key`. A missing option means no, and one without a value means yes. An
 /// unclear option is refused: it never counts as yes.
 pub(super) fn flag(uri: &Uri, key: &str) -> Result<bool, Problem> {
-    let refuse = |why: &str| Problem::bad("BAD_REQUEST", format!("the option {key} {why}"));
+    let refuse = |why: &str| Problem::bad_request(format!("the option {key} {why}"));
 
     let mut found = None;
     for (_, value) in pairs(uri.query().unwrap_or_default()).filter(|(name, _)| name == key) {
@@ -246,7 +246,7 @@ pub(super) fn check_no_body(head: &Parts, body: &[u8]) -> Result<(), Problem> {
     }
     let why = "this request takes no body, and nothing was done: check its method and its path \
                in /openapi.json";
-    Err(Problem::bad("BAD_REQUEST", why))
+    Err(Problem::bad_request(why))
 }
 
 fn body_agrees(head: &Parts, body: &str) -> bool {
@@ -288,7 +288,7 @@ impl Options {
                 let name = name.escape_debug();
                 let why =
                     format!("this request has no option {name}, and nothing was done: {advice}");
-                return Err(Problem::bad("BAD_REQUEST", why));
+                return Err(Problem::bad_request(why));
             }
         }
         Ok(())

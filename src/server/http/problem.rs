@@ -66,6 +66,14 @@ impl Problem {
         Problem::new(StatusCode::BAD_REQUEST, code, message)
     }
 
+    pub(crate) fn bad_request(message: impl ToString) -> Problem {
+        Problem::bad("BAD_REQUEST", message)
+    }
+
+    pub(crate) fn ended_by_operator() -> Problem {
+        Problem::bad("SQLITE_INTERRUPT", "an operator ended the request")
+    }
+
     /// The request was not executed, and may succeed later or on another member.
     pub(crate) fn unavailable(code: &'static str, message: impl ToString) -> Problem {
         Problem::new(StatusCode::SERVICE_UNAVAILABLE, code, message)

@@ -204,7 +204,7 @@ impl FromRequest<Traits> for HttpRequest {
             return Err(Problem::unavailable("UNAVAILABLE", "the request has no connection"));
         };
         let Ok(variables) = RawPathParams::from_request_parts(&mut head, traits).await else {
-            return Err(Problem::bad("BAD_REQUEST", "the path is not UTF-8"));
+            return Err(Problem::bad_request("the path is not UTF-8"));
         };
 
         let name = variables.iter().find(|(key, _)| *key == "name").map(|(_, it)| it.to_owned());
@@ -275,7 +275,7 @@ pub(super) fn as_text(body: &[u8]) -> Result<&str, Problem> {
         let mut line = quire_base::text::Line::default();
         line.pass(body.get(..error.valid_up_to()).unwrap_or_default());
         let why = format!("the body: line {} is not UTF-8: save the text as UTF-8", line.number());
-        Problem::bad("BAD_REQUEST", why)
+        Problem::bad_request(why)
     })
 }
 
@@ -286,7 +286,7 @@ fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, Problem> {
 }
 
 fn malformed(error: impl std::fmt::Display) -> Problem {
-    Problem::bad("BAD_REQUEST", format!("the JSON is wrong: {error}"))
+    Problem::bad_request(format!("the JSON is wrong: {error}"))
 }
 
 /// Refuses requests for another cluster, compressed bodies, and requests that a web page makes in
@@ -469,9 +469,7 @@ impl RequestParts {
         let Some(record) = self.list() else { return Ok(work.await) };
         tokio::select! {
             biased;
-            () = record.asked_to_end() => {
-                Err(Problem::bad("SQLITE_INTERRUPT", "an operator ended the request"))
-            }
+            () = record.asked_to_end() => Err(Problem::ended_by_operator()),
             done = work => Ok(done),
         }
     }
@@ -556,7 +554,7 @@ impl RequestParts {
         self.hold(5 * body.len())?;
         let decode = move || quire_base::text::decode(&body).map(Bytes::from);
         let decoded = self.member().env().executor.blocking(decode);
-        let wrong = |why: std::io::Error| Problem::bad("BAD_REQUEST", format!("the body: {why}"));
+        let wrong = |why: std::io::Error| Problem::bad_request(format!("the body: {why}"));
         decoded.await.ok_or_else(Problem::not_leader)?.map_err(wrong)
     }
 
@@ -636,8 +634,7 @@ impl BodyReader {
             let why = "the body did not arrive in time (timeouts.frame)";
             return Err(Problem::new(StatusCode::REQUEST_TIMEOUT, "TIMEOUT", why));
         };
-        let frame =
-            frame.transpose().map_err(|_| Problem::bad("BAD_REQUEST", "the body is cut short"))?;
+        let frame = frame.transpose().map_err(|_| Problem::bad_request("the body is cut short"))?;
         let piece = frame.and_then(|frame| frame.into_data().ok());
         self.bytes += piece.as_ref().map_or(0, Bytes::len);
         self.time_left = self.time_left.saturating_sub(began.elapsed());

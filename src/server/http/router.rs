@@ -100,7 +100,7 @@ impl<T: DeserializeOwned + Send, S: Send + Sync> FromRequestParts<S> for Variabl
     async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self, Problem> {
         match Path::from_request_parts(head, state).await {
             Ok(Path(variables)) => Ok(Variables(variables)),
-            Err(_) => Err(Problem::bad("BAD_REQUEST", "the path is not UTF-8")),
+            Err(_) => Err(Problem::bad_request("the path is not UTF-8")),
         }
     }
 }
@@ -163,13 +163,13 @@ pub(super) fn skip_empty_parts(uri: &mut Uri, routes: fn() -> Vec<Route>) -> Res
     {
         let with_name = format!("/{kind}/{{name}}/{next}/");
         if routes().iter().any(|(route, _)| format!("{route}/").starts_with(&with_name)) {
-            return Err(Problem::bad("BAD_REQUEST", "the name in the path is empty"));
+            return Err(Problem::bad_request("the name in the path is empty"));
         }
     }
 
     let plain = format!("/{}?{}", parts.join("/"), uri.query().unwrap_or_default());
     let mut whole = uri.clone().into_parts();
     whole.path_and_query = plain.parse().ok();
-    *uri = Uri::from_parts(whole).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    *uri = Uri::from_parts(whole).map_err(Problem::bad_request)?;
     Ok(())
 }

@@ -9,7 +9,7 @@ use crate::server::http::problem::Problem;
 
 use self::push::Push;
 use super::super::messages::Batch;
-use super::{Run, Shown, wrong};
+use super::{Run, Shown};
 
 /// Longest error message of a step. The errors of a batch are kept until its end.
 const MESSAGE_BYTES_MAX: usize = 2000;
@@ -40,7 +40,8 @@ impl Run {
     ) -> Result<Vec<Option<Problem>>, Problem> {
         let mut conditions = batch.steps.iter().enumerate();
         if !conditions.all(|(at, step)| step.condition.iter().all(|it| it.looks_back_from(at))) {
-            return Err(self.fail(wrong("a condition names a step that does not come before it")));
+            let why = "a condition names a step that does not come before it";
+            return Err(self.fail(Problem::bad_request(why)));
         }
         // The SDK sends a push outside of a transaction, and never as a cursor.
         let may_push = !as_entries && !self.stream.session.session.client_has_transaction();

@@ -223,7 +223,7 @@ impl Lane {
 
             (RequestKind::FetchCursor, _) => Box::pin(self.fetch(&request, &mut out)).await,
             _ if self.cursor.is_some() => {
-                Err(Fault::OfRequest(json!(Problem::bad("BAD_REQUEST", "close the cursor first"))))
+                Err(Fault::OfRequest(json!(Problem::bad_request("close the cursor first"))))
             }
             (RequestKind::OpenCursor, _) => Box::pin(self.open_cursor(&request, &mut out)).await,
             _ => self.execute(&request, closes_next, &mut out).await,
@@ -395,7 +395,7 @@ impl Lane {
 
     /// Writes the next entries of the open cursor, until they are enough or fill a piece of output.
     async fn fetch(&mut self, request: &StreamRequest, out: &mut Output) -> Result<(), Fault> {
-        let not_open = || Problem::bad("BAD_REQUEST", "the cursor is not open");
+        let not_open = || Problem::bad_request("the cursor is not open");
         let entries = self.cursor.as_mut().ok_or_else(not_open)?;
 
         let mut is_done = false;

@@ -103,7 +103,7 @@ pub(super) fn accept(call: &HttpRequest) -> Result<(Response, OnUpgrade), Proble
     let offered: Vec<_> = offered.flat_map(|it| it.to_str().unwrap_or("").split(',')).collect();
     let chosen = PROTOCOLS.into_iter().find(|known| offered.iter().any(|it| it.trim() == *known));
     if chosen.is_none() && !offered.is_empty() {
-        return Err(Problem::bad("BAD_REQUEST", "the protocols are hrana1, hrana2 and hrana3"));
+        return Err(Problem::bad_request("the protocols are hrana1, hrana2 and hrana3"));
     }
 
     let proof = digest(&SHA1_FOR_LEGACY_USE_ONLY, format!("{key}{KEY_SUFFIX}").as_bytes());

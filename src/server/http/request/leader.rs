@@ -218,7 +218,7 @@ impl HttpRequest {
         if !self.is_forwarded {
             return Ok(None);
         }
-        let wrong = || Problem::bad("BAD_REQUEST", "the request id of a member cannot be read");
+        let wrong = || Problem::bad_request("the request id of a member cannot be read");
         self.header(ATTEMPT_HEADER).map(|text| Attempt::parse(text).ok_or_else(wrong)).transpose()
     }
 

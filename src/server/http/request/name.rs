@@ -47,7 +47,7 @@ impl RequestParts {
     }
 
     pub(crate) fn database(&self) -> Result<DatabaseName, Problem> {
-        DatabaseName::new(self.database_text()).map_err(|error| Problem::bad("BAD_REQUEST", error))
+        DatabaseName::new(self.database_text()).map_err(Problem::bad_request)
     }
 
     /// Like [`RequestParts::database`], for a drop or a replacement. With `@local` the client may

@@ -64,7 +64,7 @@ pub(super) async fn create_database(call: HttpRequest) -> Answer {
     let body = call.read_body().await?;
     if !body.trim_ascii_start().starts_with(b"{") && check_no_body(&call.head, body).is_err() {
         let why = "this path takes no body: send an SQLite file to /db/NAME/file";
-        return Err(Problem::bad("BAD_REQUEST", why));
+        return Err(Problem::bad_request(why));
     }
 
     call.at_leader(|| async {
@@ -198,7 +198,7 @@ pub(super) async fn rename_certificate(
         name: String,
     }
     call.client.require(Need::ADMIN).await?;
-    let id = id.parse().map_err(|_| Problem::bad("BAD_REQUEST", "a node's id is a number"))?;
+    let id = id.parse().map_err(|_| Problem::bad_request("a node's id is a number"))?;
     let Named { name } = call.read_json().await?;
     let line = format!("demand a certificate for {name} from node {id}");
     act(&call, line, || call.context().access.rename_certificate(id, &name)).await

@@ -69,7 +69,7 @@ async fn admit_set(call: &HttpRequest, text: Option<&str>) -> Result<DatabaseSet
     call.client.require(Need::ADMIN).await?;
     let Some(text) = text else { return Ok(DatabaseSet::all()) };
     let set = DatabaseSet::parse(text).and_then(|set| set.ok_or(InvalidDatabaseSet));
-    set.map_err(|error| Problem::bad("BAD_REQUEST", error))
+    set.map_err(Problem::bad_request)
 }
 
 fn in_words(set: &DatabaseSet) -> String {
@@ -97,7 +97,7 @@ async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     let set = admit_set(call, set).await?;
     let Rule { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
     for pattern in &except {
-        set.check_part(pattern).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+        set.check_part(pattern).map_err(Problem::bad_request)?;
     }
 
     let keeps_history = call.flag("keep_history")?;

@@ -167,7 +167,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
         Some("0" | "oldest") => at(skip_expired(&mut session, oldest, newest).await?),
         Some(text) => Position::parse(text).ok_or_else(|| {
             let why = "the position must be the id of an event, `oldest` or `now`";
-            Problem::bad("BAD_REQUEST", why)
+            Problem::bad_request(why)
         })?,
     };
     // A change may expire at any moment, so a position that was just chosen is not judged again.

@@ -13,13 +13,13 @@ pub(super) async fn list(call: HttpRequest) -> Answer {
         (None, None) => Wanted::Until(u64::MAX),
         (Some(version), None) => Wanted::Until(number("until", &version)?),
         (None, Some(time)) => Wanted::Around { ms: number("around_ms", &time)? },
-        _ => return Err(Problem::bad("BAD_REQUEST", "give either until or around_ms")),
+        _ => return Err(Problem::bad_request("give either until or around_ms")),
     };
     answer(&call, &name, wanted, filter_of(&call)?.as_ref()).await
 }
 
 fn filter_of(call: &HttpRequest) -> Result<Option<Filter>, Problem> {
-    let bad = |why| Err(Problem::bad("BAD_REQUEST", why));
+    let bad = |why| Err(Problem::bad_request(why));
     let rows_min = call.option("rows").map(|rows| number("rows", &rows)).transpose()?;
     let change = match call.option("change").as_deref() {
         None => None,
@@ -50,7 +50,7 @@ async fn admit(call: &HttpRequest) -> Result<DatabaseName, Problem> {
 }
 
 fn number(what: &str, text: &str) -> Result<u64, Problem> {
-    text.parse().map_err(|_| Problem::bad("BAD_REQUEST", format!("{what} must be a whole number")))
+    text.parse().map_err(|_| Problem::bad_request(format!("{what} must be a whole number")))
 }
 
 async fn answer(

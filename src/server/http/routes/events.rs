@@ -102,7 +102,7 @@ pub(super) async fn drop_log(Variables(Id { id }): Variables<Id>, call: HttpRequ
 
 /// The notes about restores could not be read.
 fn unread(error: anyhow::Error) -> Problem {
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "UNAVAILABLE", error)
+    Problem::unavailable("UNAVAILABLE", error)
 }
 
 /// Lists the logs that the database had when it was restored or imported.
@@ -317,9 +317,7 @@ impl Sender {
         let (call, record) = (self.call.clone(), self.record.clone());
         tokio::select! {
             biased;
-            () = record.asked_to_end() => {
-                return Err(Problem::bad("SQLITE_INTERRUPT", "an operator ended the request"));
-            }
+            () = record.asked_to_end() => return Err(Problem::ended_by_operator()),
             sent = self.send(text) => sent?,
         }
         let Some((follower, database)) = follower else { return Ok(self.out) };

@@ -222,7 +222,7 @@ pub(super) async fn copy(call: HttpRequest) -> Answer {
         return Err(Problem::local_write());
     }
     let Copy { to } = call.read_json().await?;
-    let to = DatabaseName::new(&to).map_err(|error| Problem::bad("BAD_REQUEST", error))?;
+    let to = DatabaseName::new(&to).map_err(Problem::bad_request)?;
     let _held = reserve(&call)?;
 
     call.catch_up().await?;

@@ -28,13 +28,13 @@ fn page_of(call: &HttpRequest) -> Result<Option<Page>, Problem> {
     let limit = limit.map_or(Some(LIMIT_DEFAULT), |text| text.parse().ok());
     let Some(limit) = limit.filter(|limit| allowed.contains(limit)) else {
         let why = format!("the option limit must be a number from 1 to {}", allowed.end());
-        return Err(Problem::bad("BAD_REQUEST", why));
+        return Err(Problem::bad_request(why));
     };
     let prefix = prefix.unwrap_or_default().into_owned();
     if prefix.contains('*') {
         // The empty list would say that the set has no databases.
         let why = "the option prefix is the beginning of a name, without '*'";
-        return Err(Problem::bad("BAD_REQUEST", why));
+        return Err(Problem::bad_request(why));
     }
     Ok(Some(Page { prefix, after: after.map(Into::into), limit }))
 }

@@ -57,7 +57,7 @@ pub(super) async fn end(
     call.client.require(Need::ADMIN).await?;
     check_no_body(&call.head, call.read_body().await?)?;
     let (Ok(node), Ok(session)) = (node.parse::<NodeId>(), session.parse::<u64>()) else {
-        return Err(Problem::bad("BAD_REQUEST", "the ids of a member and a session are numbers"));
+        return Err(Problem::bad_request("the ids of a member and a session are numbers"));
     };
     if node != call.member().id() {
         let why = format!("node {node} is no member, or does not answer");

@@ -54,10 +54,6 @@ fn not_null<'de, D: Deserializer<'de>>(json: D) -> Result<Option<u64>, D::Error>
     u64::deserialize(json).map(Some)
 }
 
-fn wrong(why: &str) -> Problem {
-    Problem::bad("BAD_REQUEST", why)
-}
-
 pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     let key = Key::of(call)?;
     let bytes = call.read_body().await?;
@@ -84,7 +80,7 @@ pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
             }
         }
         _ => {
-            return Err(wrong(
+            return Err(Problem::bad_request(
                 "the JSON is wrong: it needs either sql and its args, or statements",
             ));
         }
@@ -98,7 +94,9 @@ pub(super) async fn read(call: &HttpRequest) -> Result<Query, Problem> {
     let has_pragma =
         || statements.iter().any(|it| Verb::of(&it.sql) == Verb::Pragma && !ends_with_it(&it.sql));
     if body.dry_run && (key.is_some() || has_pragma()) {
-        return Err(wrong("a dry run takes neither an Idempotency-Key nor a PRAGMA"));
+        return Err(Problem::bad_request(
+            "a dry run takes neither an Idempotency-Key nor a PRAGMA",
+        ));
     }
 
     let fingerprint = key.as_ref().map(|_| once::hash(bytes)).unwrap_or_default();
@@ -109,12 +107,12 @@ fn layout_of(call: &HttpRequest, body: &QueryBody) -> Result<Layout, Problem> {
     let wants_lines = call.header(ACCEPT).is_some_and(|accept| accept.contains(NDJSON));
     if !body.each {
         if body.row_limit.is_some() || body.value_limit.is_some() {
-            return Err(wrong("row_limit and value_limit need \"each\": true"));
+            return Err(Problem::bad_request("row_limit and value_limit need \"each\": true"));
         }
         return Ok(if wants_lines { Layout::Lines } else { Layout::Last });
     }
     if wants_lines {
-        return Err(wrong("lines of JSON hold only one result: leave out each"));
+        return Err(Problem::bad_request("lines of JSON hold only one result: leave out each"));
     }
     Ok(Layout::Each(Excerpt {
         rows_max: body.row_limit.unwrap_or(u64::MAX),

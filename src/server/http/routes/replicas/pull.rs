@@ -24,7 +24,7 @@ const LOOK: Duration = Duration::from_millis(500);
 pub(in crate::server::http) async fn pull(call: HttpRequest) -> Answer {
     call.admit().await?;
     let request = PullRequest::decode(call.read_body().await?.clone());
-    let request = request.map_err(|why| Problem::bad("BAD_REQUEST", why))?;
+    let request = request.map_err(Problem::bad_request)?;
     let PullRequest { server_revision, page_selector, query_selector, .. } = &request;
     if !(server_revision.is_empty() && page_selector.is_empty() && query_selector.is_empty()) {
         let why = "Quire sends whole versions: leave out partial sync and pull_bytes_threshold";
