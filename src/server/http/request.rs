@@ -427,10 +427,16 @@ impl RequestParts {
         super::once::hash(self.body.get().map_or(&[], |body| body))
     }
 
+    /// Returns the database of the path. Fails unless the client has `role` on it.
+    pub(crate) async fn require_role(&self, role: Permission) -> Result<DatabaseName, Problem> {
+        let name = self.database()?;
+        self.client.require(Need::On(name.as_str(), role)).await?;
+        Ok(name)
+    }
+
     /// Fails unless the client may read the database of the path, and this node has room for it.
     pub(crate) async fn admit(&self) -> Result<DatabaseName, Problem> {
-        let name = self.database()?;
-        self.client.require(Need::On(name.as_str(), Permission::Read)).await?;
+        let name = self.require_role(Permission::Read).await?;
         self.take_permit()?;
         Ok(name)
     }

@@ -95,17 +95,17 @@ fn of_cluster() -> Rows {
             "/archives",
             vec![
                 get(archives::list),
-                put(archives::turn_all_on).options(&options::OF_ARCHIVES),
-                post(archives::flush_all).options(&options::OF_ARCHIVES),
-                delete(archives::turn_all_off).options(&options::OF_ARCHIVES),
+                put(archives::add_rule).options(&options::OF_ARCHIVES),
+                post(archives::flush_set).options(&options::OF_ARCHIVES),
+                delete(archives::end_rule).options(&options::OF_ARCHIVES),
             ],
         ),
         (
             "/archives/{set}",
             vec![
-                put(archives::turn_set_on).options(&options::OF_ARCHIVES),
+                put(archives::add_rule).options(&options::OF_ARCHIVES),
                 post(archives::flush_set).options(&options::OF_ARCHIVES),
-                delete(archives::turn_set_off).options(&options::OF_ARCHIVES),
+                delete(archives::end_rule).options(&options::OF_ARCHIVES),
             ],
         ),
         ("/encryption", vec![get(archives::list_keys), put(archives::set_keys)]),

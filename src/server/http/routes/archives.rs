@@ -64,11 +64,18 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     act(&call, audit_line(name.as_str(), &wish), add).await
 }
 
-/// Returns the set of the path, if the client may manage archives. `None` stands for all databases.
-async fn admit_set(call: &HttpRequest, text: Option<&str>) -> Result<DatabaseSet, Problem> {
+/// The variable of `/archives/{set}`, which `/archives` lacks.
+#[derive(Deserialize)]
+pub(super) struct SetPath {
+    set: Option<String>,
+}
+
+/// Returns the database set of the path, such as `t_*`, if the client may manage archives. A path
+/// without one stands for all databases.
+async fn admit_set(call: &HttpRequest, path: SetPath) -> Result<DatabaseSet, Problem> {
     call.client.require(Need::ADMIN).await?;
-    let Some(text) = text else { return Ok(DatabaseSet::all()) };
-    let set = DatabaseSet::parse(text).and_then(|set| set.ok_or(InvalidDatabaseSet));
+    let Some(text) = path.set else { return Ok(DatabaseSet::all()) };
+    let set = DatabaseSet::parse(&text).and_then(|set| set.ok_or(InvalidDatabaseSet));
     set.map_err(Problem::bad_request)
 }
 
@@ -76,15 +83,7 @@ fn in_words(set: &DatabaseSet) -> String {
     if set.is_all() { "all databases".to_owned() } else { set.to_string() }
 }
 
-pub(super) async fn turn_all_on(call: HttpRequest) -> Answer {
-    add_rule(&call, None).await
-}
-
-pub(super) async fn turn_set_on(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
-    add_rule(&call, Some(&set)).await
-}
-
-async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
+pub(super) async fn add_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Rule {
@@ -94,7 +93,7 @@ async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
         #[serde(default)]
         except: Vec<String>,
     }
-    let set = admit_set(call, set).await?;
+    let set = admit_set(&call, path).await?;
     let Rule { destination, keep_seconds, every_seconds, except } = call.read_json().await?;
     for pattern in &except {
         set.check_part(pattern).map_err(Problem::bad_request)?;
@@ -103,7 +102,7 @@ async fn add_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     let keeps_history = call.flag("keep_history")?;
     let wish = Wish { destination, keep_seconds, every_seconds, keeps_history };
     let add = || sets::turn_on(call.member(), &set, &wish, &except);
-    act(call, audit_line(&in_words(&set), &wish), add).await
+    act(&call, audit_line(&in_words(&set), &wish), add).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
@@ -118,16 +117,8 @@ pub(super) async fn turn_off(call: HttpRequest) -> Answer {
     act(&call, format!("end the archive of {name}"), remove).await
 }
 
-pub(super) async fn turn_all_off(call: HttpRequest) -> Answer {
-    remove_rule(&call, None).await
-}
-
-pub(super) async fn turn_set_off(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
-    remove_rule(&call, Some(&set)).await
-}
-
-async fn remove_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
-    let set = admit_set(call, set).await?;
+pub(super) async fn end_rule(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
+    let set = admit_set(&call, path).await?;
     let remove = || async {
         Ok(ArchiveChange {
             warning: sets::turn_off(call.member(), &set).await?,
@@ -139,7 +130,7 @@ async fn remove_rule(call: &HttpRequest, set: Option<&str>) -> Answer {
     } else {
         format!("end the archives of {set}")
     };
-    act(call, line, remove).await
+    act(&call, line, remove).await
 }
 
 /// Returns the database of the path, if the client may read its history.
@@ -167,16 +158,8 @@ pub(super) async fn renew(call: HttpRequest) -> Answer {
     .await
 }
 
-pub(super) async fn flush_all(call: HttpRequest) -> Answer {
-    flush_some(&call, None).await
-}
-
-pub(super) async fn flush_set(Variables(set): Variables<String>, call: HttpRequest) -> Answer {
-    flush_some(&call, Some(&set)).await
-}
-
-async fn flush_some(call: &HttpRequest, set: Option<&str>) -> Answer {
-    let set = admit_set(call, set).await?;
+pub(super) async fn flush_set(Variables(path): Variables<SetPath>, call: HttpRequest) -> Answer {
+    let set = admit_set(&call, path).await?;
     call.at_leader(|| async { Ok(json(&requests::flush_set(call.member(), &set).await?)) }).await
 }
 

@@ -12,6 +12,7 @@ use hyper::http::header::{ACCEPT, CACHE_CONTROL};
 use hyper::http::{HeaderValue, StatusCode};
 use serde::Deserialize;
 
+use super::admin;
 use crate::access::Need;
 use crate::member::{Failure, Session};
 use crate::server::admin::{Operation, tables};
@@ -96,17 +97,10 @@ pub(super) async fn turn_on(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    let act =
-        Operation::on_database(name.as_str(), Permission::Admin, "stop recording the changes of");
-    call.client.require(act.need).await?;
-    let drop = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        tables::change(call.member(), &name, &drop).await?;
-        Ok(json(&serde_json::json!({})))
-    })
-    .await
+    let name = call.require_role(Permission::Admin).await?;
+    let all = CHANGES_TABLES.map(|(name, _)| format!("DROP TABLE IF EXISTS {name}"));
+    let drop_tables = || async { tables::change(call.member(), &name, &all).await.map(drop) };
+    admin::act(&call, format!("stop recording the changes of {name}"), drop_tables).await
 }
 
 struct Consumer {

@@ -1,6 +1,5 @@
 //! `/db/NAME/commits`: the archived commits of a database, and the rows that they have changed.
 
-use crate::access::Need;
 use crate::backup::history::commits::{self, ChangeKind, Filter, Wanted};
 use crate::server::http::problem::{Answer, Problem, json};
 use crate::server::http::request::HttpRequest;
@@ -8,7 +7,7 @@ use crate::server::http::router::Variables;
 use quire_base::{DatabaseName, Permission};
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
-    let name = admit(&call).await?;
+    let name = call.require_role(Permission::Admin).await?;
     let wanted = match (call.option("until"), call.option("around_ms")) {
         (None, None) => Wanted::Until(u64::MAX),
         (Some(version), None) => Wanted::Until(number("until", &version)?),
@@ -39,14 +38,8 @@ pub(super) async fn show(
     Variables((_, version)): Variables<(String, String)>,
     call: HttpRequest,
 ) -> Answer {
-    let name = admit(&call).await?;
+    let name = call.require_role(Permission::Admin).await?;
     answer(&call, &name, Wanted::RowsOf(number("a version", &version)?), None).await
-}
-
-async fn admit(call: &HttpRequest) -> Result<DatabaseName, Problem> {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), Permission::Admin)).await?;
-    Ok(name)
 }
 
 fn number(what: &str, text: &str) -> Result<u64, Problem> {

@@ -1,7 +1,8 @@
 //! `/db/NAME/concurrent`: the setting that makes each plain BEGIN of a database concurrent.
 
-use crate::server::admin::{Operation, tables};
-use crate::server::http::problem::{Answer, json};
+use super::admin::act;
+use crate::server::admin::tables;
+use crate::server::http::problem::Answer;
 use crate::server::http::request::HttpRequest;
 use crate::sqlite::CONCURRENT_TABLE;
 use quire_base::Permission;
@@ -18,13 +19,8 @@ pub(super) async fn turn_off(call: HttpRequest) -> Answer {
 }
 
 async fn change(call: HttpRequest, what: &str, sql: String) -> Answer {
-    let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, what);
-    call.client.require(act.need).await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        tables::change(call.member(), &name, std::slice::from_ref(&sql)).await?;
-        Ok(json(&serde_json::json!({})))
-    })
-    .await
+    let name = call.require_role(Permission::Admin).await?;
+    let all = [sql];
+    let run = || async { tables::change(call.member(), &name, &all).await.map(drop) };
+    act(&call, format!("{what} {name}"), run).await
 }

@@ -49,6 +49,8 @@ pub(super) struct Id {
     id: String,
 }
 
+type IdPath = Variables<Id>;
+
 /// Checks a request. It gets the URL's query, and the body.
 trait Parse: Fn(&str, &[u8]) -> Result<Call, Refusal> + Clone + Send + Sync + 'static {}
 
@@ -58,23 +60,23 @@ pub(super) async fn list_logs(call: HttpRequest) -> Answer {
     serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_logs())).await
 }
 
-pub(super) async fn read_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn read_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     if wants_events(&call) {
         return for_event_source(&call, Box::pin(open_stream(&call, &id)).await);
     }
     serve(call, Permission::Read, move |query: &str, _: &[u8]| Call::read_log(&id, query)).await
 }
 
-pub(super) async fn create_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn create_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     change_without_body(call, move |query: &str, _: &[u8]| Call::create_log(&id, query)).await
 }
 
-pub(super) async fn append(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn append(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     let parse = move |query: &str, body: &[u8]| Call::append(&id, query, body);
     serve(call, Permission::Write, parse).await
 }
 
-pub(super) async fn drop_log(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     let name = call.database()?;
     let what = format!("drop the event log {id:?} of");
     let act = Operation::on_database(name.as_str(), Permission::Admin, &what);
@@ -130,26 +132,17 @@ pub(super) async fn list_checkpoints(call: HttpRequest) -> Answer {
     serve(call, Permission::Read, |query: &str, _: &[u8]| Call::list_checkpoints(query)).await
 }
 
-pub(super) async fn load_checkpoint(
-    Variables(Id { id }): Variables<Id>,
-    call: HttpRequest,
-) -> Answer {
+pub(super) async fn load_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     let parse = move |query: &str, _: &[u8]| Call::load_checkpoint(&id, query);
     serve(call, Permission::Read, parse).await
 }
 
-pub(super) async fn save_checkpoint(
-    Variables(Id { id }): Variables<Id>,
-    call: HttpRequest,
-) -> Answer {
+pub(super) async fn save_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     let parse = move |query: &str, body: &[u8]| Call::save_checkpoint(&id, query, body);
     serve(call, Permission::Write, parse).await
 }
 
-pub(super) async fn remove_checkpoint(
-    Variables(Id { id }): Variables<Id>,
-    call: HttpRequest,
-) -> Answer {
+pub(super) async fn remove_checkpoint(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     let parse = move |query: &str, _: &[u8]| Call::remove_checkpoint(&id, query);
     change_without_body(call, parse).await
 }
@@ -158,24 +151,21 @@ pub(super) async fn list_leases(call: HttpRequest) -> Answer {
     serve(call, Permission::Read, |_: &str, _: &[u8]| Ok(Call::list_leases())).await
 }
 
-pub(super) async fn take_lease(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn take_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::take_lease(&id, body)).await
 }
 
-pub(super) async fn renew_lease(Variables(Id { id }): Variables<Id>, call: HttpRequest) -> Answer {
+pub(super) async fn renew_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::renew_lease(&id, body)).await
 }
 
-pub(super) async fn release_lease(
-    Variables(Id { id }): Variables<Id>,
-    call: HttpRequest,
-) -> Answer {
+pub(super) async fn release_lease(Variables(Id { id }): IdPath, call: HttpRequest) -> Answer {
     serve(call, Permission::Write, move |_: &str, body: &[u8]| Call::release_lease(&id, body)).await
 }
 
 /// Like [`serve`], for a write that has all its arguments in the URL.
 async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
-    call.client.require(Need::On(call.database()?.as_str(), Permission::Write)).await?;
+    call.require_role(Permission::Write).await?;
     call.take_permit()?;
     check_no_body(&call.head, call.read_body().await?)?;
     serve(call, Permission::Write, parse).await
@@ -183,8 +173,7 @@ async fn change_without_body(call: HttpRequest, parse: impl Parse) -> Answer {
 
 /// Admits a caller with `role`, reads the body, and has the right member answer.
 async fn serve(call: HttpRequest, role: Permission, parse: impl Parse) -> Answer {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), role)).await?;
+    let name = call.require_role(role).await?;
     call.take_permit()?;
     if call.is_local() && role != Permission::Read {
         return Err(Problem::local_write());

@@ -1,18 +1,14 @@
 //! `/db/NAME/lease-reads`: the read level of the clients that name none.
 
-use serde_json::json;
-
-use crate::access::Need;
+use super::admin::act;
 use crate::member::{Failure, lease_reads};
-use crate::server::admin::Operation;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
 use quire_cli::api::answers::DefaultLevel;
 
 pub(super) async fn show(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), Permission::Read)).await?;
+    let name = call.require_role(Permission::Read).await?;
     call.at_leader(|| async {
         call.member().confirm_by_quorum().await?;
         let database = call.member().open_existing(&name).await?;
@@ -23,25 +19,13 @@ pub(super) async fn show(call: HttpRequest) -> Answer {
 }
 
 pub(super) async fn turn_on(call: HttpRequest) -> Answer {
-    change(call, "turn lease reads on for", true).await
+    let name = call.require_role(Permission::Admin).await?;
+    let turn_on = || lease_reads::turn_on(call.member(), &name);
+    act(&call, format!("turn lease reads on for {name}"), turn_on).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
-    change(call, "turn lease reads off for", false).await
-}
-
-async fn change(call: HttpRequest, what: &str, is_on: bool) -> Answer {
-    let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, what);
-    call.client.require(act.need).await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        if is_on {
-            lease_reads::turn_on(call.member(), &name).await?;
-        } else {
-            lease_reads::turn_off(call.member(), &name).await?;
-        }
-        Ok(json(&json!({})))
-    })
-    .await
+    let name = call.require_role(Permission::Admin).await?;
+    let turn_off = || lease_reads::turn_off(call.member(), &name);
+    act(&call, format!("turn lease reads off for {name}"), turn_off).await
 }

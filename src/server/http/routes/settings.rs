@@ -1,14 +1,12 @@
 //! `/db/NAME/settings`: all settings of a database. Each has its own route for changes.
 
-use crate::access::Need;
 use crate::member::database_settings;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
 
 pub(super) async fn show(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), Permission::Read)).await?;
+    let name = call.require_role(Permission::Read).await?;
     call.at_leader(|| async { Ok(json(&database_settings::read(call.member(), &name).await?)) })
         .await
 }

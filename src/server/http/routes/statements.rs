@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use crate::access::Need;
 use crate::member::Failure;
 use crate::server::admin::Operation;
 use crate::server::http::problem::{Answer, json};
@@ -11,8 +10,7 @@ use quire_base::Permission;
 use quire_cli::api::answers::Statements;
 
 pub(super) async fn list(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), Permission::Admin)).await?;
+    let name = call.require_role(Permission::Admin).await?;
     let here = || async {
         let store = call.member().catalog().by_name(&name);
         let store = store.ok_or_else(|| Failure::NoDatabase(name.clone()))?;

@@ -1,45 +1,36 @@
 //! `/db/NAME/supervised`: lets a program under `quire run` write the database, and moves that program.
 
 use serde::Deserialize;
-use serde_json::json;
 
+use super::admin::act;
 use crate::access::Need;
 use crate::member::supervisors::setting;
-use crate::server::admin::{Operation, databases};
+use crate::server::admin::databases;
 use crate::server::http::problem::{Answer, json};
 use crate::server::http::request::HttpRequest;
 use quire_base::Permission;
 
 pub(super) async fn show(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    call.client.require(Need::On(name.as_str(), Permission::Read)).await?;
+    let name = call.require_role(Permission::Read).await?;
     call.at_leader(|| async { Ok(json(&setting::show(call.member(), &name).await?)) }).await
 }
 
 /// This needs the cluster's admin, because a supervisor's pages pass no check.
 pub(super) async fn turn_on(call: HttpRequest) -> Answer {
     let name = call.database()?;
-    let act = Operation::on_cluster(format!("turn supervision on for {name}"));
-    call.client.require(act.need).await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        databases::check_not_gated(&call.client.context, &name)?;
-        setting::turn_on(call.member(), &name).await?;
-        Ok(json(&json!({})))
-    })
-    .await
+    call.client.require(Need::ADMIN).await?;
+    let turn_on = || async {
+        databases::check_not_gated(call.context(), &name)?;
+        setting::turn_on(call.member(), &name).await
+    };
+    act(&call, format!("turn supervision on for {name}"), turn_on).await
 }
 
 pub(super) async fn turn_off(call: HttpRequest) -> Answer {
     let name = call.database()?;
-    let act = Operation::on_cluster(format!("turn supervision off for {name}"));
-    call.client.require(act.need).await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        setting::turn_off(call.member(), &name).await?;
-        Ok(json(&json!({})))
-    })
-    .await
+    call.client.require(Need::ADMIN).await?;
+    let turn_off = || setting::turn_off(call.member(), &name);
+    act(&call, format!("turn supervision off for {name}"), turn_off).await
 }
 
 pub(super) async fn hand_over(call: HttpRequest) -> Answer {
@@ -48,26 +39,14 @@ pub(super) async fn hand_over(call: HttpRequest) -> Answer {
     struct Handover {
         to: Option<String>,
     }
-    let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, "move the program of");
-    call.client.require(act.need).await?;
+    let name = call.require_role(Permission::Admin).await?;
     let Handover { to } = call.read_json().await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        setting::hand_over(call.member(), &name, to.as_deref()).await?;
-        Ok(json(&json!({})))
-    })
-    .await
+    let hand_over = || setting::hand_over(call.member(), &name, to.as_deref());
+    act(&call, format!("move the program of {name}"), hand_over).await
 }
 
 pub(super) async fn clear_alert(call: HttpRequest) -> Answer {
-    let name = call.database()?;
-    let act = Operation::on_database(name.as_str(), Permission::Admin, "clear the alert of");
-    call.client.require(act.need).await?;
-    call.at_leader(|| async {
-        call.client.audit(&act);
-        setting::clear_alert(call.member(), &name).await?;
-        Ok(json(&json!({})))
-    })
-    .await
+    let name = call.require_role(Permission::Admin).await?;
+    let clear = || setting::clear_alert(call.member(), &name);
+    act(&call, format!("clear the alert of {name}"), clear).await
 }
