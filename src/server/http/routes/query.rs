@@ -94,7 +94,9 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<Query>) -> A
         session.serve(&call);
         let position = Box::pin(once::position(&call, name, Retention::default())).await;
         let content_type = query.layout.content_type();
-        let work = |out| async move { query.run(&call, session, out).await };
+        let work = |out| async move {
+            QueryRunner { query: &query, call: &call, session, out }.run().await
+        };
         let mut response = respond(content_type, work).await?;
         if let Some(Ok(position)) = position.map(|it| HeaderValue::try_from(it.to_string())) {
             response.headers_mut().insert(POSITION_HEADER, position);
@@ -107,62 +109,8 @@ async fn answer(call: &HttpRequest, name: &DatabaseName, query: Arc<Query>) -> A
 }
 
 impl Query {
-    async fn run(
-        &self,
-        call: &HttpRequest,
-        mut session: JsonSession,
-        mut out: Output,
-    ) -> Result<Output, Problem> {
-        let ran = self.run_statements(call, &mut session, &mut out).await;
-        let stored = session.store_keys().await;
-        match ran.and(stored) {
-            Err(problem) if out.has_begun() => {
-                self.layout.put_late_error(&problem, &mut out);
-                drop(session);
-                out.flush().await.and(Err(problem))
-            }
-            ran => ran.map(|()| out),
-        }
-    }
-
-    async fn run_statements(
-        &self,
-        call: &HttpRequest,
-        session: &mut JsonSession,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        for sql in unused(self.texts()) {
-            Box::pin(session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
-        }
-        // These PRAGMAs have no effect on the file once a transaction has begun.
-        let pragmas = self.texts().take_while(|sql| Verb::of(sql) == Verb::Pragma);
-        for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
-            Box::pin(session.run(sql)).await?;
-        }
-
-        if let Layout::Each(excerpt) = self.layout {
-            session.excerpt = Some(excerpt);
-        }
-        out.put(self.layout.opening());
-        match &self.statements[..] {
-            _ if self.is_dry_run => Box::pin(self.run_transaction(call, session, out)).await,
-            [statement] if !statement.expected.is_any() => {
-                self.give_key(call, session)?;
-                self.send_last(session, statement, out).await
-            }
-            _ if self.only_vacuums() => Box::pin(self.vacuum(call, session, out)).await,
-            _ => Box::pin(self.run_transaction(call, session, out)).await,
-        }
-    }
-
     fn texts(&self) -> impl DoubleEndedIterator<Item = &str> {
         self.statements.iter().map(|statement| statement.sql.as_str())
-    }
-
-    fn give_key(&self, call: &HttpRequest, session: &mut JsonSession) -> Result<(), Problem> {
-        let database = session.session.database_id();
-        session.once = self.key.as_ref().map(|key| key.once(call, database)).transpose()?;
-        Ok(())
     }
 
     /// True when the request is a VACUUM after settings.
@@ -172,32 +120,86 @@ impl Query {
             && texts.all(pragma::is_setting)
     }
 
-    /// Runs the statements without BEGIN, because VACUUM is a transaction of its own.
-    async fn vacuum(
-        &self,
-        call: &HttpRequest,
-        session: &mut JsonSession,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        let Some((vacuum, settings)) = self.statements.split_last() else {
-            return Ok(());
-        };
-        for setting in settings {
-            self.run_earlier(session, setting, out).await?;
+    /// Returns the bytes before the stored answer of a transaction.
+    fn outcome_head(&self) -> Vec<u8> {
+        [&self.fingerprint[..], &[self.layout.row_form() as u8]].concat()
+    }
+}
+
+/// Runs a [`Query`] in its session, and writes the answer.
+struct QueryRunner<'a> {
+    query: &'a Query,
+    call: &'a HttpRequest,
+    session: JsonSession,
+    out: Output,
+}
+
+impl QueryRunner<'_> {
+    async fn run(mut self) -> Result<Output, Problem> {
+        let ran = self.run_statements().await;
+        let stored = self.session.store_keys().await;
+        match ran.and(stored) {
+            Err(problem) if self.out.has_begun() => {
+                self.query.layout.put_late_error(&problem, &mut self.out);
+                drop(self.session);
+                self.out.flush().await.and(Err(problem))
+            }
+            ran => ran.map(|()| self.out),
         }
-        self.give_key(call, session)?;
-        self.send_last(session, vacuum, out).await
+    }
+
+    async fn run_statements(&mut self) -> Result<(), Problem> {
+        let query = self.query;
+        for sql in unused(query.texts()) {
+            Box::pin(self.session.refusal_of_unused(sql)).await?.map_or(Ok(()), Err)?;
+        }
+        // These PRAGMAs have no effect on the file once a transaction has begun.
+        let pragmas = query.texts().take_while(|sql| Verb::of(sql) == Verb::Pragma);
+        for sql in pragmas.filter(|sql| pragma::auto_vacuum(sql).is_some()) {
+            Box::pin(self.session.run(sql)).await?;
+        }
+
+        if let Layout::Each(excerpt) = query.layout {
+            self.session.excerpt = Some(excerpt);
+        }
+        self.out.put(query.layout.opening());
+        match &query.statements[..] {
+            _ if query.is_dry_run => Box::pin(self.run_transaction()).await,
+            [statement] if !statement.expected.is_any() => {
+                self.give_key()?;
+                self.send_last(statement).await
+            }
+            _ if query.only_vacuums() => Box::pin(self.vacuum()).await,
+            _ => Box::pin(self.run_transaction()).await,
+        }
+    }
+
+    fn give_key(&mut self) -> Result<(), Problem> {
+        let database = self.session.session.database_id();
+        self.session.once = self.query.key.map(|key| key.once(self.call, database)).transpose()?;
+        Ok(())
+    }
+
+    /// Runs the statements without BEGIN, because VACUUM is a transaction of its own.
+    async fn vacuum(&mut self) -> Result<(), Problem> {
+        let Some((vacuum, settings)) = self.query.statements.split_last() else { return Ok(()) };
+        for setting in settings {
+            self.run_earlier(setting).await?;
+        }
+        self.give_key()?;
+        self.send_last(vacuum).await
     }
 
     /// True when no statement can write to the database. SQLite is asked where words do not tell.
-    async fn only_reads(&self, session: &mut JsonSession) -> bool {
-        if session.session.permission() == Permission::Read {
+    async fn only_reads(&mut self) -> bool {
+        let session = &mut self.session.session;
+        if session.permission() == Permission::Read {
             return true;
         }
         let is_known_read = |sql: &str| {
             sql::is_read_only(sql) || pragma::is_setting(sql) && pragma::auto_vacuum(sql).is_none()
         };
-        for sql in self.texts() {
+        for sql in self.query.texts() {
             if is_known_read(sql) {
                 continue;
             }
@@ -205,7 +207,7 @@ impl Query {
             let may_read = matches!(Verb::of(sql), Verb::With | Verb::Pragma)
                 && !pragma::is_setting(sql)
                 && !pragma::writes(sql);
-            if !may_read || !session.session.describe(sql).await.is_ok_and(|(it, _)| it.readonly) {
+            if !may_read || !session.describe(sql).await.is_ok_and(|(it, _)| it.readonly) {
                 return false;
             }
         }
@@ -213,101 +215,84 @@ impl Query {
     }
 
     /// Runs a statement that no COMMIT follows, and ends the answer.
-    async fn send_last(
-        &self,
-        session: &mut JsonSession,
-        statement: &Statement,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        if matches!(self.layout, Layout::Each(_)) || statement.expected.is_any() {
+    async fn send_last(&mut self, statement: &Statement) -> Result<(), Problem> {
+        let layout = self.query.layout;
+        if matches!(layout, Layout::Each(_)) || statement.expected.is_any() {
             // The rows wait, so that even a late error has its own status.
-            let _memory = Box::pin(self.hold_result(session, statement, out)).await?;
-            out.put(self.layout.closing());
-            return session.flush_if_full(out).await;
+            let _memory = Box::pin(self.hold_result(statement)).await?;
+            self.out.put(layout.closing());
+            return self.session.flush_if_full(&mut self.out).await;
         }
 
+        let QueryRunner { session, out, .. } = self;
         let Statement { sql, values, .. } = statement;
         let answer =
-            session.start_for_client(sql, values.clone(), self.layout.row_form(), false).await?;
-        self.layout.put_head(sql, answer.sink(), out);
+            session.start_for_client(sql, values.clone(), layout.row_form(), false).await?;
+        layout.put_head(sql, answer.sink(), out);
         let ran = session.send_rows(answer, out).await?;
-        self.layout.put_tail(sql, &ran, out);
-        out.put(self.layout.closing());
+        layout.put_tail(sql, &ran, out);
+        out.put(layout.closing());
         Ok(())
     }
 
     /// Runs a statement other than the last. Writes its result if the layout has all results.
-    async fn run_earlier(
-        &self,
-        session: &mut JsonSession,
-        statement: &Statement,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        if self.layout.has_all_results() {
-            self.hold_result(session, statement, out).await?;
-            out.put(",");
-            return Ok(());
+    async fn run_earlier(&mut self, statement: &Statement) -> Result<(), Problem> {
+        if !self.query.layout.has_all_results() {
+            return self.run_to_end(statement, RowForm::None).await.map(drop);
         }
-
-        let Statement { sql, values, expected } = statement;
-        let answer = session.start_for_client(sql, values.clone(), RowForm::None, false).await?;
-        let (ran, _) = session.hold_rows(answer).await?;
-        expected.check(sql, &ran)
+        self.hold_result(statement).await?;
+        self.out.put(",");
+        Ok(())
     }
 
-    /// Runs a statement to its end, and writes its result without sending it. The returned sink
-    /// holds the charge for the memory of the rows.
-    async fn hold_result(
-        &self,
-        session: &mut JsonSession,
-        Statement { sql, values, expected }: &Statement,
-        out: &mut Output,
-    ) -> Result<JsonSink, Problem> {
-        let answer =
-            session.start_for_client(sql, values.clone(), self.layout.row_form(), false).await?;
-        let (ran, mut sink) = session.hold_rows(answer).await?;
-        expected.check(sql, &ran)?;
-
-        self.layout.put_head(sql, &sink, out);
-        out.bytes.append(&mut sink.rows);
-        self.layout.put_tail(sql, &ran, out);
+    /// Runs a statement, and writes its result without sending it. The returned sink holds the
+    /// charge for the memory of the rows.
+    async fn hold_result(&mut self, statement: &Statement) -> Result<JsonSink, Problem> {
+        let layout = self.query.layout;
+        let (ran, mut sink) = self.run_to_end(statement, layout.row_form()).await?;
+        layout.put_head(&statement.sql, &sink, &mut self.out);
+        self.out.bytes.append(&mut sink.rows);
+        layout.put_tail(&statement.sql, &ran, &mut self.out);
         Ok(sink)
     }
 
+    /// Reads all rows of a statement. Fails unless it has changed as many rows as it must.
+    async fn run_to_end(
+        &mut self,
+        Statement { sql, values, expected }: &Statement,
+        form: RowForm,
+    ) -> Result<(Ran, JsonSink), Problem> {
+        let answer = self.session.start_for_client(sql, values.clone(), form, false).await?;
+        let (ran, sink) = self.session.hold_rows(answer).await?;
+        expected.check(sql, &ran)?;
+        Ok((ran, sink))
+    }
+
     /// Runs the statements between BEGIN and COMMIT. Nothing is sent before the commit.
-    async fn run_transaction(
-        &self,
-        call: &HttpRequest,
-        session: &mut JsonSession,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        session.session.hold_answers();
-        let ran = self.begin_and_commit(call, session, out).await;
-        if ran.is_err() && session.session.in_transaction() {
+    async fn run_transaction(&mut self) -> Result<(), Problem> {
+        self.session.session.hold_answers();
+        let ran = self.begin_and_commit().await;
+        if ran.is_err() && self.session.session.in_transaction() {
             // Frees the write slot before the wait. If this fails, the end of the session does it.
-            let _ = session.run("ROLLBACK").await;
+            let _ = self.session.run("ROLLBACK").await;
         }
         // An error can show what the statements have read, too.
-        session.session.release_answers().await?;
+        self.session.session.release_answers().await?;
         ran
     }
 
-    async fn begin_and_commit(
-        &self,
-        call: &HttpRequest,
-        session: &mut JsonSession,
-        out: &mut Output,
-    ) -> Result<(), Problem> {
-        let Some((last, earlier)) = self.statements.split_last() else { return Ok(()) };
-        let only_reads = self.only_reads(session).await;
-        self.give_key(call, session)?;
-        match session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
+    async fn begin_and_commit(&mut self) -> Result<(), Problem> {
+        let query = self.query;
+        let Some((last, earlier)) = query.statements.split_last() else { return Ok(()) };
+        let only_reads = self.only_reads().await;
+        self.give_key()?;
+        match self.session.run(if only_reads { "BEGIN" } else { "BEGIN IMMEDIATE" }).await {
             Err(ClientError::Failed(Failure::AlreadyExecuted { outcome, .. })) => {
-                let answer = outcome.strip_prefix(&self.outcome_head()[..]).ok_or_else(reused)?;
-                if answer.is_empty() && matches!(self.layout, Layout::Each(_)) {
+                let answer = outcome.strip_prefix(&query.outcome_head()[..]).ok_or_else(reused)?;
+                if answer.is_empty() && matches!(query.layout, Layout::Each(_)) {
                     return Err(Request::unstored().into());
                 }
-                out.bytes = answer.to_vec();
+                self.out.bytes = answer.to_vec();
                 return Ok(());
             }
             Err(ClientError::Failed(Failure::Once(_))) => return Err(reused()),
@@ -318,45 +303,39 @@ impl Query {
             message: format!("statement {number}: {}", problem.message),
             ..problem
         };
-        let mut earlier_results = session.session.record.account().hold_nothing();
+        let mut earlier_results = self.session.session.record.account().hold_nothing();
         for (number, statement) in (1..).zip(earlier) {
-            let ran = self.run_earlier(session, statement, out).await;
-            ran.map_err(|problem| numbered(number, problem))?;
-            charge_result(&mut earlier_results, out.bytes.len())?;
+            self.run_earlier(statement).await.map_err(|problem| numbered(number, problem))?;
+            charge_result(&mut earlier_results, self.out.bytes.len())?;
         }
         if only_reads {
-            return self.send_last(session, last, out).await;
+            return self.send_last(last).await;
         }
 
-        let held = self.hold_result(session, last, out).await;
-        let _memory = held.map_err(|problem| numbered(self.statements.len(), problem))?;
-        out.put(self.layout.closing());
-        if self.is_dry_run {
-            session.run("ROLLBACK").await?;
+        let held = self.hold_result(last).await;
+        let _memory = held.map_err(|problem| numbered(query.statements.len(), problem))?;
+        self.out.put(query.layout.closing());
+        if query.is_dry_run {
+            self.session.run("ROLLBACK").await?;
         } else {
-            self.commit(session, out).await?;
+            self.commit().await?;
         }
-        session.flush_if_full(out).await
+        self.session.flush_if_full(&mut self.out).await
     }
 
-    async fn commit(&self, session: &mut JsonSession, out: &Output) -> Result<(), Problem> {
-        if self.key.is_some() {
-            let mut outcome = self.outcome_head();
+    async fn commit(&mut self) -> Result<(), Problem> {
+        if self.query.key.is_some() {
+            let mut outcome = self.query.outcome_head();
             // A list of results grows with its script. Without that list, the key still holds.
-            if out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
-                outcome.extend_from_slice(&out.bytes);
-            } else if !matches!(self.layout, Layout::Each(_)) {
+            if self.out.bytes.len() + 64 <= limits::REQUEST_RESULT_BYTES_MAX {
+                outcome.extend_from_slice(&self.out.bytes);
+            } else if !matches!(self.query.layout, Layout::Each(_)) {
                 let why = "an answer with an Idempotency-Key has at most 64 KiB, so nothing was \
                            done: ask for fewer rows back";
                 return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "SQLITE_TOOBIG", why));
             }
-            session.session.set_outcome(&outcome)?;
+            self.session.session.set_outcome(&outcome)?;
         }
-        Ok(session.run("COMMIT").await?)
-    }
-
-    /// Returns the bytes before the stored answer of a transaction.
-    fn outcome_head(&self) -> Vec<u8> {
-        [&self.fingerprint[..], &[self.layout.row_form() as u8]].concat()
+        Ok(self.session.run("COMMIT").await?)
     }
 }
