@@ -69,9 +69,8 @@ pub struct ConnectionPermit {
     state: Arc<SocketState>,
     from: Option<IpAddr>,
     /// Set if few file descriptors were left when the socket was accepted. Such a socket cannot be
-    /// counted as a client, so `take_client` fails.
+    /// counted as a client, so [`ConnectionPermit::for_request`] fails.
     scarce: bool,
-    is_client: bool,
 }
 
 /// Reason why a client cannot open a database, with advice.
@@ -133,7 +132,7 @@ impl Sockets {
         taken.next_id += 1;
         taken.sockets.insert(id, state.clone());
         let sockets = self.clone();
-        Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce, is_client: false })
+        Some(ConnectionPermit { sockets, id: Some(id), state, from, scarce })
     }
 
     /// Closes the longest idle socket that is not kept. Returns false if there is none.
@@ -229,17 +228,6 @@ impl ConnectionPermit {
 
     /// Counts an HTTP request or an open database as a client, until the result is dropped.
     pub(crate) fn for_request(&self) -> Result<ConnectionPermit, LimitReached> {
-        let (sockets, state) = (self.sockets.clone(), self.state.clone());
-        state.requests.fetch_add(1, Ordering::Relaxed);
-        let mut permit = ConnectionPermit { sockets, id: None, state, is_client: false, ..*self };
-        permit.take_client().map(|()| permit)
-    }
-
-    /// Counts this socket as a client for `limits.connections`, unless it is already counted.
-    pub(crate) fn take_client(&mut self) -> Result<(), LimitReached> {
-        if self.is_client {
-            return Ok(());
-        }
         if self.scarce {
             return Err(LimitReached::Descriptors);
         }
@@ -256,31 +244,26 @@ impl ConnectionPermit {
         }
         *of_address += 1;
         taken.clients += 1;
-        self.is_client = true;
-        Ok(())
+        self.state.requests.fetch_add(1, Ordering::Relaxed);
+        let sockets = self.sockets.clone();
+        Ok(ConnectionPermit { sockets, id: None, state: self.state.clone(), ..*self })
     }
+}
 
-    pub(crate) fn give_client_back(&mut self) {
-        if !std::mem::take(&mut self.is_client) {
+impl Drop for ConnectionPermit {
+    fn drop(&mut self) {
+        let mut taken = self.sockets.taken.lock();
+        if let Some(id) = self.id {
+            taken.sockets.remove(&id);
             return;
         }
-        let mut taken = self.sockets.taken.lock();
+        self.state.requests.fetch_sub(1, Ordering::Relaxed);
         taken.clients -= 1;
         if let Some(of_address) = taken.by_address.get_mut(&self.from) {
             *of_address -= 1;
             if *of_address == 0 {
                 taken.by_address.remove(&self.from);
             }
-        }
-    }
-}
-
-impl Drop for ConnectionPermit {
-    fn drop(&mut self) {
-        self.give_client_back();
-        match self.id {
-            Some(id) => drop(self.sockets.taken.lock().sockets.remove(&id)),
-            None => _ = self.state.requests.fetch_sub(1, Ordering::Relaxed),
         }
     }
 }
@@ -442,10 +425,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn one_address_leaves_places_to_others() {
         let sockets = Sockets::new(4, 0);
-        let client = |from: u8| {
-            let mut permit = sockets.admit(address(from), false).unwrap();
-            permit.take_client().map(|()| permit)
-        };
+        let client = |from: u8| sockets.admit(address(from), false).unwrap().for_request();
         let mut greedy: Vec<_> = (0..3).map(|_| client(1).unwrap()).collect();
         let refused = client(1).err().unwrap();
         assert_eq!(refused, LimitReached::Address { max: 3, from: "10.0.0.1".to_owned() });
@@ -464,9 +444,9 @@ mod tests {
     async fn the_longest_silent_socket_makes_room() {
         let sockets = Sockets::new(1, 0);
         let admit = || sockets.admit(None, false);
-        let mut open: Vec<_> = (0..=limits::SOCKETS_SPARE).map(|_| admit().unwrap()).collect();
+        let open: Vec<_> = (0..=limits::SOCKETS_SPARE).map(|_| admit().unwrap()).collect();
         tokio::time::advance(Duration::from_millis(10)).await;
-        open[0].take_client().unwrap();
+        let _client = open[0].for_request().unwrap();
         open[0].state().keep(true);
         open[1].state().touch();
         let new = admit().unwrap();
@@ -483,9 +463,9 @@ mod tests {
         let sockets = Sockets::new(100, 0);
         let silent = sockets.admit(None, false).unwrap();
         tokio::time::advance(limits::SOCKET_SILENCE_MIN).await;
-        let mut permit = sockets.admit(None, true).unwrap();
+        let permit = sockets.admit(None, true).unwrap();
         assert!(silent.state().closed().now_or_never().is_some());
-        assert_eq!(permit.take_client(), Err(LimitReached::Descriptors));
+        assert_eq!(permit.for_request().err(), Some(LimitReached::Descriptors));
         assert!(sockets.admit(None, true).is_some(), "the new connection is served");
     }
 }
