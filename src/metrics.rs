@@ -25,14 +25,6 @@ fn sizes() -> Histogram {
     Histogram::new(histogram::exponential_buckets(1.0, 2.0, 10))
 }
 
-fn counters() -> Series<Counter> {
-    Family::new_with_constructor(Counter::default)
-}
-
-fn gauges() -> Series<Gauge> {
-    Family::new_with_constructor(Gauge::default)
-}
-
 fn durations() -> Series<Histogram> {
     Family::new_with_constructor(seconds)
 }
@@ -69,11 +61,11 @@ macro_rules! metrics {
 }
 
 metrics! {
-    build_info: Series<Gauge> = gauges, "Version of the program";
+    build_info: Series<Gauge> = Family::default, "Version of the program";
     ready: Gauge = Gauge::default, "1 if the node can serve clients";
-    concerns: Series<Gauge> = gauges, "1 while a lasting failure needs an operator";
-    archive_lag_seconds: Series<Gauge> = gauges, "Age up to which commits may be missing in an archive";
-    archive_gaps: Series<Gauge> = gauges, "Gaps in the time that an archive keeps";
+    concerns: Series<Gauge> = Family::default, "1 while a lasting failure needs an operator";
+    archive_lag_seconds: Series<Gauge> = Family::default, "Age up to which commits may be missing in an archive";
+    archive_gaps: Series<Gauge> = Family::default, "Gaps in the time that an archive keeps";
     has_leader: Gauge = Gauge::default, "1 if the node knows a leader";
     is_leader: Gauge = Gauge::default, "1 if the node leads";
     writes_blocked: Gauge = Gauge::default, "1 if the node knows that writes fail or hang";
@@ -83,8 +75,8 @@ metrics! {
     proposals_pending: Gauge = Gauge::default, "Log entries that are not committed yet";
     proposals_failed: Counter = Counter::default, "Proposed entries that failed";
     apply_lag_entries: Gauge = Gauge::default, "Committed entries that are not applied yet";
-    member_lag_entries: Series<Gauge> = gauges, "Entries that a member lacks";
-    member_answered_seconds: Series<Gauge> = gauges, "Time since a member answered the leader";
+    member_lag_entries: Series<Gauge> = Family::default, "Entries that a member lacks";
+    member_answered_seconds: Series<Gauge> = Family::default, "Time since a member answered the leader";
     log_fsync_duration_seconds: Histogram = seconds, "Time of one sync of the log";
     commit_duration_seconds: Histogram = seconds, "Time from a proposal until it is applied";
     group_commit_transactions: Histogram = sizes, "Transactions in one log entry";
@@ -92,34 +84,34 @@ metrics! {
     pages_overlay_bytes: Gauge = Gauge::default, "Pages that wait for a checkpoint";
     disk_free_bytes: Gauge = Gauge::default, "Free space above the reserve of the node";
     disk_stalled: Gauge = Gauge::default, "1 while a write or a sync of the node hangs";
-    memory_bytes: Series<Gauge> = gauges, "Memory for clients";
+    memory_bytes: Series<Gauge> = Family::default, "Memory for clients";
     sessions: Gauge = Gauge::default, "Sessions of clients";
     transactions_open: Gauge = Gauge::default, "Open transactions of clients";
     busy: Counter = Counter::default, "Writers that waited in full for the write slot, and failed";
     lease_reads: Counter = Counter::default, "Reads that relied on the lease, and asked no quorum";
     replays: Counter = Counter::default, "Times that a transaction ran again at head";
     conflicts: Counter = Counter::default, "Transactions that could not write: error 517";
-    slot_fallbacks: Series<Counter> = counters, "Concurrent transactions that held the write slot";
+    slot_fallbacks: Series<Counter> = Family::default, "Concurrent transactions that held the write slot";
     write_slot_wait_seconds: Histogram = seconds, "Time that a writer waited for the write slot";
     statement_duration_seconds: Series<Histogram> = durations, "Time of one statement";
     slow_statements: Counter = Counter::default, "Statements above log.slow_statement";
     request_duration_seconds: Series<Histogram> = durations, "Time until an answer begins";
-    connections: Series<Gauge> = gauges, "Open connections";
-    handshakes: Series<Counter> = counters, "Incoming TLS handshakes";
-    refused: Series<Counter> = counters, "Connections and requests that were not served";
-    access_denied: Series<Counter> = counters, "Requests without a valid token or role";
-    tls_certificate_expiry_seconds: Series<Gauge> = gauges, "Unix time at which a certificate ends";
+    connections: Series<Gauge> = Family::default, "Open connections";
+    handshakes: Series<Counter> = Family::default, "Incoming TLS handshakes";
+    refused: Series<Counter> = Family::default, "Connections and requests that were not served";
+    access_denied: Series<Counter> = Family::default, "Requests without a valid token or role";
+    tls_certificate_expiry_seconds: Series<Gauge> = Family::default, "Unix time at which a certificate ends";
     tls_reload_failures: Counter = Counter::default, "Changed certificate files that were wrong";
     streams: Gauge = Gauge::default, "Open Hrana streams";
-    streams_ended: Series<Counter> = counters, "Hrana streams that ended";
+    streams_ended: Series<Counter> = Family::default, "Hrana streams that ended";
     forwarded: Counter = Counter::default, "HTTP requests that went to another member";
     changes_consumers: Gauge = Gauge::default, "Open streams of changes";
     changes_forgotten: Counter = Counter::default, "Consumers of changes that came too late";
-    events_checkpoint_lag: Series<Gauge> = gauges, "Events of a log after a checkpoint";
-    events_checkpoints_without_lag: Series<Gauge> = gauges, "Checkpoints whose lag is not known";
+    events_checkpoint_lag: Series<Gauge> = Family::default, "Events of a log after a checkpoint";
+    events_checkpoints_without_lag: Series<Gauge> = Family::default, "Checkpoints whose lag is not known";
     events_unmeasured_databases: Gauge = Gauge::default, "Databases whose lags are out of date";
-    backup_last_success_timestamp_seconds: Series<Gauge> = gauges, "Last scheduled backup";
-    backup_due_timestamp_seconds: Series<Gauge> = gauges, "Next scheduled backup";
+    backup_last_success_timestamp_seconds: Series<Gauge> = Family::default, "Last scheduled backup";
+    backup_due_timestamp_seconds: Series<Gauge> = Family::default, "Next scheduled backup";
     import_bytes: Counter = Counter::default, "Imported bytes";
 }
 

@@ -11,14 +11,13 @@ use quire_base::memory::{Account, Held};
 
 pub(crate) struct Statements {
     texts: Vec<Option<Arc<str>>>,
-    /// Total length of the texts.
-    bytes: usize,
+    /// The total length of the texts, as it is charged to the client.
     held: Held,
 }
 
 impl Statements {
     pub(crate) fn new(account: &Arc<Account>) -> Statements {
-        Statements { texts: Vec::new(), bytes: 0, held: account.hold_nothing() }
+        Statements { texts: Vec::new(), held: account.hold_nothing() }
     }
 
     /// Keeps a text and returns its id, or the reason why there is no room.
@@ -28,19 +27,19 @@ impl Statements {
         if at >= limits::PREPARED_STATEMENTS_MAX {
             return Err(format!("this connection has {at} prepared statements: {finalize}"));
         }
-        let (bytes, max) = (self.bytes.saturating_add(sql.len()), limits::PREPARED_BYTES_MAX);
+        let bytes = self.held.bytes() + sql.len() as u64;
+        let max = limits::PREPARED_BYTES_MAX as u64;
         if bytes > max {
             return Err(format!(
                 "the prepared statements of this connection would have {bytes} bytes of text, but \
                  at most {max} are allowed: {finalize}"
             ));
         }
-        self.held.resize(bytes as u64).map_err(|exhausted| exhausted.to_string())?;
+        self.held.resize(bytes).map_err(|exhausted| exhausted.to_string())?;
         match self.texts.get_mut(at) {
             Some(slot) => *slot = Some(sql.into()),
             None => self.texts.push(Some(sql.into())),
         }
-        self.bytes = bytes;
         Ok(u32::try_from(at).unwrap_or(u32::MAX))
     }
 
@@ -52,11 +51,10 @@ impl Statements {
     /// Drops a text. Returns false if there was none.
     pub(crate) fn remove(&mut self, statement: u32) -> bool {
         let slot = usize::try_from(statement).ok().and_then(|at| self.texts.get_mut(at));
-        let text = slot.and_then(Option::take);
-        self.bytes -= text.as_ref().map_or(0, |text| text.len());
+        let Some(text) = slot.and_then(Option::take) else { return false };
         // Giving memory back cannot fail.
-        let _ = self.held.resize(self.bytes as u64);
-        text.is_some()
+        let _ = self.held.resize(self.held.bytes() - text.len() as u64);
+        true
     }
 }
 

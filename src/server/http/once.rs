@@ -84,24 +84,20 @@ impl fmt::Display for Key {
 }
 
 impl Key {
+    fn of_follower(id: RequestId, after: Position) -> Key {
+        Key { id, after: Some(after), retention: Retention::OF_FOLLOWERS }
+    }
+
     /// Makes the key of a follower. No client can guess it.
     pub(super) fn random(after: Position) -> Key {
-        Key {
-            id: RequestId(rand::random()),
-            after: Some(after),
-            retention: Retention::OF_FOLLOWERS,
-        }
+        Key::of_follower(RequestId(rand::random()), after)
     }
 
     /// Reads the key of a follower: `POSITION.ID`.
     pub(super) fn parse(text: &str) -> Option<Key> {
         let (position, id) = text.split_once('.')?;
         let id = RequestId(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
-        Some(Key {
-            id,
-            after: Some(Position::parse(position)?),
-            retention: Retention::OF_FOLLOWERS,
-        })
+        Some(Key::of_follower(id, Position::parse(position)?))
     }
 
     /// Returns the key of a client.

@@ -23,7 +23,7 @@ use super::problem::{Answer, Problem, typed};
 pub(crate) const PIECE_BYTES: usize = 64 << 10;
 
 /// Pause before a broken answer ends its connection, so that the last piece can leave first.
-pub(super) const BREAK_AFTER: Duration = Duration::from_millis(50);
+const BREAK_AFTER: Duration = Duration::from_millis(50);
 
 pub(crate) struct Output {
     /// Bytes that are not sent yet.
@@ -101,6 +101,12 @@ impl Output {
     }
 }
 
+/// The last item of a body whose work has failed. It breaks the connection.
+pub(super) async fn break_off() -> io::Result<Bytes> {
+    tokio::time::sleep(BREAK_AFTER).await;
+    Err(io::Error::other("the answer is incomplete"))
+}
+
 /// Answers with what `work` writes. `work` returns its output when it is done.
 pub(crate) async fn respond<F>(content_type: &'static str, work: impl FnOnce(Output) -> F) -> Answer
 where
@@ -137,10 +143,7 @@ async fn send_while_made(
         match received.recv().await {
             Some(piece) if piece.is_empty() => None,
             Some(piece) => Some((Ok(piece), Some(received))),
-            None => {
-                tokio::time::sleep(BREAK_AFTER).await;
-                Some((Err(io::Error::other("the answer is incomplete")), None))
-            }
+            None => Some((break_off().await, None)),
         }
     });
     let pieces = futures::StreamExt::chain(futures::stream::iter([Ok(first)]), rest);

@@ -28,7 +28,7 @@ use crate::server::client::lone::counters::Counters;
 use crate::server::client::lone::foreign_keys::{ClientKeys, Naming};
 
 /// The next rows of a statement.
-type Slice<S = JsonSink> = Result<Answer<S>, ClientError>;
+pub(super) type Slice<S = JsonSink> = Result<Answer<S>, ClientError>;
 
 pub(crate) struct JsonSession {
     pub session: ClientSession,

@@ -4,8 +4,6 @@
 //! *Invariant*: a replica's pages have a length, or their connection can end with a reset. JSON and
 //! backups are always sent, because their readers notice a cut.
 
-use std::io;
-
 use axum::body::Body;
 use axum::response::{IntoResponse as _, Response};
 use bytes::Bytes;
@@ -17,7 +15,7 @@ use hyper::http::response::Parts;
 use crate::server::net::sockets::SocketState;
 use quire_base::memory::Held;
 
-use super::output::BREAK_AFTER;
+use super::output::break_off;
 use super::problem::{BACKUP, EVENTS, Problem};
 
 /// Longest answer that is held in order to learn its length.
@@ -94,11 +92,7 @@ fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
 
     // JSON ends with its error. It promises one more byte, so that the transfer fails too.
     head.headers.insert(CONTENT_LENGTH, (bytes.len() + 1).into());
-    let failure = stream::once(async {
-        tokio::time::sleep(BREAK_AFTER).await;
-        Err(io::Error::other("the answer is incomplete"))
-    });
-    let all = stream::iter([Ok(charged(bytes, held))]).chain(failure);
+    let all = stream::iter([Ok(charged(bytes, held))]).chain(stream::once(break_off()));
     Response::from_parts(head, Body::from_stream(all))
 }
 

@@ -122,6 +122,7 @@ pub(in crate::server::http) enum Lack {
     Unknown,
 }
 
+#[derive(Default)]
 pub(in crate::server::http) struct Log {
     /// Version that a replica without frames has at least. `None` if it may lack any page.
     base: Option<u64>,
@@ -141,15 +142,7 @@ pub(in crate::server::http) struct Log {
 
 impl Log {
     pub(super) fn new(base: Option<u64>) -> Log {
-        Log {
-            base,
-            ends: BTreeMap::new(),
-            parts: VecDeque::new(),
-            forgotten: 0,
-            unstored: BTreeMap::new(),
-            stored: None,
-            expected: 0,
-        }
+        Log { base, ..Log::default() }
     }
 
     pub(super) fn frames(&self) -> u32 {

@@ -7,7 +7,6 @@
 //! *Invariant*: a push keeps all its changes or none. Anybody can send one, so it runs only
 //! statements that its client could have sent itself.
 
-use crate::member::session::Answer;
 use crate::server::client::ClientError;
 use crate::server::hrana::messages::{Batch, Step, Stmt};
 use crate::server::hrana::run::{Run, put_counts, values_of};
@@ -287,13 +286,9 @@ impl Attempt<'_> {
     async fn execute(&mut self, sql: &str, stmt: Option<&Stmt>) -> Result<Ran, Problem> {
         self.run.check_usable()?;
         let params = stmt.map(|stmt| values_of(stmt, sql)).transpose()?.unwrap_or_default();
-        match self.run.start(sql, params, RowForm::None, self.out).await? {
-            Answer::Done(ran, _) => Ok(ran),
-            more @ Answer::More(_) => {
-                let rest = self.run.stream.session.hold_rows(more).await;
-                self.explain(rest).map(|(ran, _)| ran)
-            }
-        }
+        let answer = self.run.start(sql, params, RowForm::None, self.out).await?;
+        let all = self.run.stream.session.hold_rows(answer).await;
+        self.explain(all).map(|(ran, _)| ran)
     }
 
     /// Ends the transaction, and leaves the stream as it was. Breaks the stream if that fails.

@@ -21,7 +21,7 @@ use crate::server::http::once::Key;
 use crate::server::http::relay::repeat::Effect;
 use crate::server::http::request::HttpRequest;
 use crate::server::http::sink::{JsonSink, RowForm};
-use crate::server::http::statement::{JsonSession, sql_error};
+use crate::server::http::statement::{JsonSession, Slice, sql_error};
 use crate::sqlite::{Ran, Request, Value};
 use quire_base::sql::{self, Verb};
 use quire_base::{Permission, limits};
@@ -30,8 +30,6 @@ use super::{Attempt, RunningAttempt, Verdict};
 
 /// Largest outcome of a transaction. The rest of a stored result is for its head.
 const OUTCOME_BYTES_MAX: usize = limits::REQUEST_RESULT_BYTES_MAX - 64;
-
-type Slice = Result<Answer<JsonSink>, ClientError>;
 
 /// Stored answer of one statement of a transaction. docs/format.md shows the JSON.
 #[derive(Serialize, Deserialize)]
