@@ -1,4 +1,4 @@
-//! Makes the configurations of rustls from a node's files: one for each kind of visitor.
+//! Makes rustls's configurations from a node's files: for clients, browsers, peers and new nodes.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -52,7 +52,7 @@ impl Contents {
             let Some(path) = path else { return Ok(None) };
             let name = format!("{key}_file {}", path.display());
             let bytes = match key {
-                // `Secret::read` needs to see the marks.
+                // `Secret::read` needs to see invisible characters, such as a byte order mark.
                 "secret" => std::fs::read(path).map_err(quire_base::owners::explain(path)),
                 _ => quire_base::text::read_lines(path).map(String::into_bytes),
             };
@@ -139,6 +139,8 @@ impl Configs {
         let issued = secret.as_ref().map(|secret| issue(secret, hosts)).transpose()?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(secret.iter().flat_map(Secret::trusted).cloned());
+
+        // Peers see the certificate of `peer_cert_file`, or else the one issued from the secret.
         let given_peer = certified(peer_cert, peer_key)?;
         let peers = match (&given_peer, peer_cert.as_ref().zip(peer_trusted_ca.as_ref()), &issued) {
             (Some(own), Some((file, trusted)), _) => {
@@ -151,6 +153,8 @@ impl Configs {
             (_, _, Some(own)) => Some(PeerConfigs::new(own, roots.clone(), None)?),
             _ => None,
         };
+
+        // Clients see the certificate of `cert_file`, or else the node's other one.
         let for_peers = given_peer.as_ref().or(issued.as_ref());
         let given = certified(cert, key)?;
         let for_clients = given.as_ref().or(issued.as_ref()).or(for_peers);
@@ -160,6 +164,7 @@ impl Configs {
         let asks = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
         // Without any CA, no certificate of a client could be accepted.
         let asks = asks.allow_unauthenticated().build().unwrap_or_else(|_| none());
+
         let end = |(name, own): (_, Option<&Arc<CertifiedKey>>)| {
             Some((name, names::expiry(own?.cert.first()?)?))
         };
@@ -182,7 +187,7 @@ impl Configs {
         })
     }
 
-    /// Chooses the configuration for a visitor that is not a node.
+    /// Chooses the configuration for a connection that is not from a node.
     pub(super) fn for_client(
         &self,
         hello: &ClientHello<'_>,

@@ -16,7 +16,7 @@ use rustls::server::WebPkiClientVerifier;
 use super::configs::{Content, Contents, provider};
 use super::names::{self, Terms};
 
-/// Kind of a flaw, from the mildest to the gravest.
+/// Kind of a flaw, from the least severe to the most.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Gravity {
     /// An issuer in the chain is not valid. The other side may know a valid one.
@@ -31,7 +31,7 @@ struct Flaw {
     text: String,
 }
 
-/// Fails if a file of `new` has a graver flaw than the same file of `present`.
+/// Fails if a file of `new` has a worse flaw than the same file of `present`.
 pub(super) fn check(new: &Contents, present: &Contents, now: SystemTime) -> Result<(), String> {
     let is_worse = |(new, present): (Option<Flaw>, Option<Flaw>)| {
         new.filter(|new| Some(new.gravity) > present.map(|it| it.gravity))
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flaw_in_use_is_a_concern_and_blocks_no_better_file() {
+    fn a_flaw_in_use_is_an_alarm_and_blocks_no_better_file() {
         let (machine, old) = (Machine::new(), authority("old", OLD));
         machine.write("cert", &machine.issue(&machine.root, OLD));
         let tls = machine.load();

@@ -63,7 +63,7 @@ pub struct Tls {
     marks: Arc<Mutex<marks::Marks>>,
     /// Last error of [`Tls::reload`], so that it is reported once.
     last_error: RwLock<String>,
-    /// Gravest flaw of the certificates in use at the last [`Tls::reload`].
+    /// Worst flaw of the certificates in use at the last [`Tls::reload`].
     last_flaw: RwLock<Option<String>>,
 }
 

@@ -3,7 +3,8 @@
 //! The secret's file has one or more lines. Each line gives a CA. All of them are trusted, and the
 //! first signs. So a secret is replaced in three steps, without a pause in service.
 //!
-//! A line with [marks](super::marks) gives two CAs, with and without them. Both are trusted.
+//! A line with [marks](super::marks) (invisible characters) gives two CAs, with and without them.
+//! Both are trusted.
 //!
 //! *Invariant*: equal lines give equal CA certificates, on every machine and in every version.
 

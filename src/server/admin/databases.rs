@@ -68,12 +68,14 @@ pub(crate) async fn rename(
     check_not_gated(context, &old)?;
     supervisors::setting::check_may_rename(member, &old).await?;
     schedule::check_room_to_rename(member, old.as_str()).await?;
-    // A new database inherits its archive by the old name.
+    // A new database inherits the archive rule that matches its name, so that must be stored while
+    // it still has the old name.
     archives::follow_catalog(member).await?;
     let slot = note_departure(member, &old, &[]).await;
     member.rename_database(&old, &new).await?;
     std::mem::drop(slot);
-    // "Not leader" would make the client repeat the renaming.
+    // The rename is done. So later failures become one refusal: after "not leader", the client
+    // would repeat the rename.
     let roles = access.move_grants(old.as_str(), new.as_str()).await;
     let schedules = schedule::rename(member, old.as_str(), new.as_str()).await;
     let archive = archives::follow_catalog(member).await.map(|_| ());

@@ -8,7 +8,7 @@ pub(super) mod tables;
 use crate::access::Need;
 use quire_base::Permission;
 
-/// The role that an administrative act needs, and its line for the audit.
+/// The role that an administrative action needs, and its line for the audit log.
 pub(crate) struct Operation<'a> {
     pub need: Need<'a>,
     pub audit_line: String,

@@ -1,5 +1,5 @@
 //! Report about the schema gate: the state of this node's gate, and the SQL table in which each
-//! node records its level and its heartbeat. The table is read from the leader.
+//! node records its schema level and its heartbeat. The table is read from the leader.
 //!
 //! *Invariant*: this module only reads, and takes no write lock.
 
@@ -57,7 +57,7 @@ impl SchemaReporter {
         }
     }
 
-    /// A leader whose gate closes hands over, and that ends a transaction.
+    /// Tries twice: a leader whose gate closes hands over, and that ends our transaction.
     async fn nodes_at_any_leader(&self, gate: &Gate) -> Result<Vec<SchemaNode>, Error> {
         match self.nodes(gate).await {
             Err(error) if error.is_transient() => self.nodes(gate).await,

@@ -54,7 +54,7 @@ struct Socket {
     ended: bool,
     /// Size limit of a frame after the client's Open request. Before Open, the limit is smaller.
     frame_bytes_max: usize,
-    /// Size limit that the client has asked for, but not got yet. Only a known client gets it.
+    /// Size limit that the client has asked for, and gets once it has a role.
     wanted_bytes_max: Option<usize>,
     /// True when the client had a role after its last request.
     is_known: bool,
@@ -287,6 +287,7 @@ pub(crate) async fn serve(
         frame_timer: None,
         permit: state,
     };
+
     // The consensus thread answers no request of an unauthenticated client.
     let requests_max = if socket.is_known { REQUESTS_BEFORE_MOVE_MAX } else { 0 };
     let requests_max = context.clients.as_ref().map(|_| requests_max);
@@ -328,6 +329,7 @@ impl Gateway {
         // stopped too.
         let stop = async { drop(stopping.wait_for(|stop| *stop).await) };
         let mut stop = FuturesUnordered::from_iter([stop]);
+
         let mut answered = 0;
         let (mut polling, mut was_polled) = (Polling::default(), false);
         // Set if an operator asked to end the session while the last request ran.
@@ -336,6 +338,7 @@ impl Gateway {
             if self.client.has_database() {
                 note_blocking();
             }
+
             if self.record.is_asked_to_end() {
                 let interrupted = std::mem::take(&mut interrupted);
                 let ended = match self.client.session() {
@@ -346,28 +349,34 @@ impl Gateway {
                     return Ok(ConnectionEnd::ByOperator);
                 }
             }
+
             // The `select!` below does this too, but it is skipped while more requests are queued.
             if let Some(session) = self.client.session() {
                 session.roll_back_if_overdue();
             }
+
             self.socket.take_frames()?;
             if let (Some(max), Some(next)) = (light_max, self.socket.ahead.front())
                 && (answered == max || !is_light(next))
             {
                 return Ok(ConnectionEnd::Moves);
             }
+
             // Only a socket without an open database may be closed to make room for another socket.
             let may_close = !self.client.has_database();
             let Some(frame) = self.socket.ahead.pop_front() else {
                 if let Some(too_long) = self.socket.too_long {
-                    match Box::pin(self.answer_too_long(too_long)).await? {
-                        true => continue,
-                        false => return Ok(ConnectionEnd::TooLong(too_long)),
+                    if Box::pin(self.answer_too_long(too_long)).await? {
+                        continue;
                     }
+                    return Ok(ConnectionEnd::TooLong(too_long));
                 }
                 if self.socket.ended {
                     return Ok(ConnectionEnd::ByClient);
                 }
+
+                // Other writers wait while this client holds the write slot. So poll briefly for
+                // its next request, which is faster than being woken.
                 if self.client.holds_write_slot() {
                     self.socket.peek.take(&self.socket.stream)?;
                 }
@@ -380,6 +389,7 @@ impl Gateway {
                 if was_polled {
                     continue;
                 }
+
                 let idle = OptionFuture::from(self.client.session().map(|it| it.supervise_idle()));
                 tokio::select! {
                     biased;
@@ -391,6 +401,7 @@ impl Gateway {
                 }
                 continue;
             };
+
             self.socket.running_bytes = frame_bytes(&frame);
             if let Some(member) = self.client.member_if_gate() {
                 Box::pin(gate_commits::run_and_note(&member, self.answer(frame))).await?;
@@ -401,6 +412,7 @@ impl Gateway {
                     () = permit.closed(), if may_close => return Ok(ConnectionEnd::Evicted),
                 }
             }
+
             answered += 1;
             interrupted = self.record.is_asked_to_end();
             self.socket.running_bytes = 0;

@@ -66,8 +66,8 @@ async fn check_address<'a>(member: &Member, address: &'a Text) -> Result<&'a str
     }
     address::check(address).map_err(refuse)?;
     if address::has_host_name(address) {
-        // No remembered answer decides, because the operator may just have corrected the name. The
-        // node learns the name meanwhile, so that it can connect as soon as it has the member.
+        // Bypass the cache of names, because the operator may just have corrected the DNS entry.
+        // The cache is filled meanwhile, so that the node can connect once it has the member.
         let (asked, ()) = tokio::join!(
             tokio::time::timeout(LOOKUP_MAX, SystemLookup.look_up(address)),
             member.network().identity().wait_for_name(address),

@@ -96,7 +96,7 @@ pub(crate) struct DqliteConnection {
     takes_columns: bool,
     /// True if the client has given itself an id, as dqlite's Python client does.
     has_client_id: bool,
-    /// True if such a client had a transaction when its present request began.
+    /// True if that Python client had a transaction when its current request began.
     is_python_transaction: bool,
     /// Options for the next Open.
     options: SessionOptions,
@@ -106,7 +106,7 @@ pub(crate) struct DqliteConnection {
     sending: Option<Held>,
     open: Option<Box<Open>>,
     more: Option<More>,
-    /// The unfinished commit of a supervisor.
+    /// The unfinished commit of a supervisor (`quire run`).
     pieces: Option<Box<Pieces>>,
     /// Request id for the next statement, so that it runs at most once.
     once: Option<Once>,
@@ -226,6 +226,7 @@ impl DqliteConnection {
             }
             Request::Open { name, .. } => Box::pin(self.open(&name)).await?,
             Request::Prepare { database, sql, tail } => self.prepare(database, &sql, tail).await?,
+
             // A statement uses up its request id, even if it is refused.
             Request::Exec { database, statement, params } => {
                 let once = self.once.take();
@@ -249,6 +250,7 @@ impl DqliteConnection {
             }
             Request::Finalize { database, statement } => self.finalize(database, statement)?,
             Request::Interrupt { .. } => Response::Empty,
+
             Request::Connect { .. } => Response::failure(code::PARSE, code::UNKNOWN_REQUEST),
             Request::Add { .. }
             | Request::Assign { .. }
@@ -257,6 +259,7 @@ impl DqliteConnection {
             | Request::Transfer { .. } => {
                 members::change(&self.client.context, request).await.map(|()| Response::Empty)?
             }
+
             Request::Dump { name } => return self.dump(&name, false, out).await,
             Request::Backup { name } => return self.dump(&name, true, out).await,
             Request::Catalog(_) | Request::Import(_) | Request::Schedule(_) => {
@@ -277,6 +280,7 @@ impl DqliteConnection {
             Request::Databases => self.databases(),
             Request::Checkpoint { database } => self.checkpoint(&database).await?,
             Request::Status => Response::StatusOk(self.status()),
+
             // This request must never fail. The client sends the next statement without waiting for
             // this answer. After a failure here, the statement would run without its id.
             Request::RequestId { id, age_ms, .. } => {
@@ -395,7 +399,7 @@ impl DqliteConnection {
         Progress::All
     }
 
-    /// Notes in the session's record that the request has ended, unless its answer has more parts.
+    /// Marks the request as ended in the list of sessions, unless its answer has more parts.
     fn note_end(&self, progress: Progress) -> Progress {
         match (&progress, &self.open) {
             (Progress::Part, _) => {}

@@ -1,5 +1,6 @@
-//! The state of a stream that its baton carries. With that state, any leader can replace a stream
-//! that is gone. libSQL's clients never drop a baton, so they could not recover otherwise.
+//! A *baton* is the token by which a request names its stream. It also carries the stream's state.
+//! With that state, any leader can replace a stream that is gone. libSQL's clients never drop a
+//! baton, so they could not recover otherwise.
 //!
 //! A client can forge this state. That is harmless: the client could send the same PRAGMAs itself.
 //!
@@ -55,7 +56,7 @@ impl Carried {
         }
     }
 
-    /// Notes the state that a successful statement has left.
+    /// Adds the state that a successful statement has left.
     pub(super) fn follow(&mut self, sql: &str, in_transaction: bool) {
         self.has_counters |= Verb::of(sql).counts_changes();
         self.is_irreplaceable |= makes_temporary(sql);

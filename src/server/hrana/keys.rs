@@ -33,7 +33,7 @@ use super::streams::Baton;
 /// Outcome of a key with which nothing was stored, and nothing can be stored any more.
 const NOT_STORED: &[u8] = b"not stored";
 
-/// A request with a key.
+/// A request with an `Idempotency-Key`.
 #[derive(Clone)]
 pub(super) struct Keyed {
     call: HttpRequest,
@@ -54,7 +54,7 @@ enum Kind {
     Other,
 }
 
-/// What is stored under a key.
+/// What an attempt finds when it stores its key.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Found {
     /// The key was free, and this attempt has taken it.

@@ -93,7 +93,8 @@ impl StreamRequest {
         })
     }
 
-    /// Returns the states that this request, as the first of a stream, leaves for later ones.
+    /// Returns the session state that this request sets up and does not use itself, such as a
+    /// setting or a temporary table. Call it only for the first request of a stream.
     pub(super) fn leftovers(&self) -> Vec<Leftover> {
         if self.begins_own_transaction() {
             return Vec::new();
@@ -115,7 +116,7 @@ impl StreamRequest {
             && !self.statements(|_| None).any(commits)
     }
 
-    /// Returns each place of an SQL text, with the id that may stand for it.
+    /// Returns each field for an SQL text, with the id that may stand for it.
     pub(super) fn texts(
         &mut self,
     ) -> impl Iterator<Item = (&mut Option<String>, &mut Option<i32>)> {

@@ -10,7 +10,7 @@
 //! | `run` | executes the requests, and writes the answers |
 //! | `repeat` | which requests a follower may send again |
 //! | `keys` | the header `Idempotency-Key` |
-//! | `relayed` | notes the transactions that run through a follower |
+//! | `relayed` | tracks the transactions that run through a follower |
 //! | `requests` | the routes over HTTP |
 //! | `socket` | the WebSocket |
 

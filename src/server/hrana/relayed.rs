@@ -16,8 +16,8 @@ struct WithBaton<'a> {
     baton: Option<&'a str>,
 }
 
-/// Notes what `answer` has left of its stream's transaction, and returns `answer`. `closes` is true
-/// if the request has ended the stream.
+/// Records whether `answer` leaves its stream in a transaction, and returns `answer`. `closes` is
+/// true if the request has ended the stream.
 pub(super) async fn follow(
     call: &HttpRequest,
     shown: Option<&Baton>,
@@ -27,7 +27,7 @@ pub(super) async fn follow(
     if call.is_forwarded || call.is_local() || call.member().leading_term().is_ok() {
         return answer;
     }
-    // A long answer is not read. Its stream has a new baton, which is noted with the next request.
+    // A long answer is not read. Its new baton is recorded with the next request.
     let length = answer.as_ref().map_or(Some(0), |it| it.body().size_hint().exact());
     let Some(length) = length else { return answer };
     if let Some(shown) = shown {

@@ -1,7 +1,7 @@
 //! Lists the statements of a request with their conditions, so that a follower can judge whether
 //! the request may be sent again.
 //!
-//! *Invariant*: a statement [`Needs`] something only if it certainly does not run without that.
+//! *Invariant*: a statement gets a [`Needs`] only if it certainly does not run without that.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use quire_base::sql;
 use super::dialect::AlterColumn;
 use super::messages::{Batch, Condition, Cursor, Pipeline, RequestKind, Single};
 
-/// Table in which Turso's sync SDK notes its pushes. So a push needs no request id.
+/// Table in which Turso's sync SDK records its pushes. So a push needs no request id.
 const PUSHES: &str = "turso_sync_last_change_id";
 
 /// The statements of a request. A method returns `None` if the request must not be sent again.

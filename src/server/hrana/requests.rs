@@ -23,7 +23,7 @@ use crate::server::http::request::{HttpRequest, KEY_HEADER};
 use crate::server::http::statement::JsonSession;
 use quire_base::sql::{self, Control};
 
-/// Answer to a lone `close` of a stream that is gone already.
+/// Answer to a pipeline that only closes a stream, if that stream is gone already.
 const CLOSED: &str =
     r#"{"results":[{"type":"ok","response":{"type":"close"}}],"baton":null,"base_url":null}"#;
 
@@ -97,8 +97,8 @@ impl Controls {
 
 /// True when the request failed because its stream or its leader was lost.
 fn is_loss(call: &HttpRequest, problem: &Problem) -> bool {
-    // A client with a key sends the request again, and the member that has forwarded a request looks
-    // for the leader itself.
+    // A client with a key sends the request again, and the member that has forwarded a request
+    // looks for the leader itself.
     let has_key = call.header(KEY_HEADER).is_some();
     [STREAM_EXPIRED, TRANSACTION_LOST].contains(&problem.code)
         || problem.code == OUTCOME_UNKNOWN && !has_key
@@ -193,6 +193,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
     // The key tells the outcome of a lost transaction, so its stream's member need not be asked.
     let decides = keyed.as_ref().filter(|it| it.is_in_transaction() && controls.may_store());
 
+    // A baton names the member that has its stream. Take the stream here, or ask that member.
     let mut gone = None;
     if let Some(baton) = wanted.baton {
         let end = if baton.node == call.member().id() {
@@ -217,6 +218,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
                 _ => StreamEnd::LeaderChanged,
             }
         };
+
         // Only this member knows that the baton was used. The next leader would report a rollback.
         let must_tell_doubt = end == StreamEnd::AnswerLost
             && decides.is_none()
@@ -228,6 +230,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         gone = Some((baton.carried, end));
     }
 
+    // Open a new stream. It takes over the state of one that is gone, as the baton carries it.
     let here = || async {
         let session =
             JsonSession::open(&call.client, &call.database()?, call.session_options()).await?;
@@ -237,6 +240,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         {
             ticket.note_key(key, call.is_repeat())?;
         }
+
         let mut stream = Stream::new(session, ticket);
         match (gone, decides) {
             (Some((carried, end)), Some(keyed)) => {
@@ -255,6 +259,7 @@ async fn with_stream<F: Future<Output = Result<Output, Problem>> + Send + 'stati
         let unused_key = keyed.clone().filter(|it| !it.is_in_transaction());
         answer(Run::new(stream, true).with_key(unused_key)).await
     };
+
     let judge = || match &keyed {
         // A baton works once, and its stream has state that the request does not show.
         _ if wanted.baton.is_some() => Repeat::Never,

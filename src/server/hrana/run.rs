@@ -48,14 +48,14 @@ pub(super) struct Run {
     broken: Option<Problem>,
     /// Error of a COMMIT in this request.
     failed_commit: Option<Problem>,
-    /// Set if the client keeps its own note of the transaction, and has asked to update it.
+    /// Set if the client tracks its transaction itself, and has sent `get_autocommit` for that.
     has_asked_autocommit: bool,
     /// Statements that could have no effect, because this request closes the stream.
     unused: Unused,
     keyed: Option<Box<Keyed>>,
 }
 
-/// Place of a statement's result in the answer.
+/// How a statement's result is written into the answer.
 #[derive(Clone, Copy)]
 enum Shown<'a> {
     /// As an object, between these texts.
@@ -129,8 +129,8 @@ impl Run {
         batch: &Batch,
         mut out: Output,
     ) -> Result<Output, Problem> {
-        // A cursor cannot close its stream. If a blank stream stayed open, the client's next query
-        // would depend on this member, and fail after 10 s. So the node closes such a stream.
+        // A cursor cannot close its stream. If a stream without state stayed open, the client's
+        // next query would depend on this member, and fail after 10 s. So the node closes it.
         let only_uses_rows =
             |sql: &str| Verb::of(sql) == Verb::Select || Verb::of(sql).counts_changes();
         let mut texts = batch.steps.iter().map(|step| step.stmt.sql.as_deref());
@@ -227,7 +227,7 @@ impl Run {
         baton
     }
 
-    /// True when a new stream would behave like this one.
+    /// True when the stream is *blank*: a new stream would behave like this one.
     fn is_blank(&self) -> bool {
         self.broken.is_none()
             && self.stream.lost.is_none()
@@ -490,6 +490,7 @@ impl Run {
             let stored = Box::pin(keyed.before(&mut self.stream.session, sql)).await;
             stored.map_err(|problem| self.fail(problem))?;
         }
+
         let session = &mut self.stream.session;
         let answer = match AlterColumn::parse(sql) {
             Some(alter) => Box::pin(alter.run(session))
@@ -500,11 +501,13 @@ impl Run {
                 session.start_for_client(&for_sqlite(sql), params, form, in_transaction).await
             }
         };
+
         self.follow_transaction(sql, answer.as_ref().err());
         let (lost, stream) = (self.stream.lost, &mut self.stream);
         let in_transaction = stream.session.session.client_has_transaction();
-        // After a failed COMMIT, the session itself decides what may follow.
-        // But the session would speak of a rollback, which is not certain after a lost answer.
+        // The stream refuses statements until its client ends a lost transaction. After a failed
+        // COMMIT the session does that itself. But it would report a rollback, which is not certain
+        // after a lost answer.
         let is_in_doubt = lost == Some(StreamEnd::AnswerLost);
         let awaits_end =
             in_transaction && (is_in_doubt || sql::control(sql) != Some(Control::Commit));
@@ -516,6 +519,7 @@ impl Run {
             stream.carried.has_chosen_keys = stream.session.session.has_chosen_foreign_keys();
             stream.has_lost_counters &= Verb::of(sql) != Verb::Insert;
         }
+
         answer.map_err(|failure| {
             let mut problem = match lost {
                 Some(end) => end.problem(),
@@ -531,8 +535,9 @@ impl Run {
 
     /// Refuses to close a stream if its client believes in the transaction of a failed COMMIT.
     ///
-    /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once. Their
-    /// next statement would reach a new stream, and commit alone. After an error they keep the stream.
+    /// libSQL's clients for Rust and Python send COMMIT, `get_autocommit` and `close` at once.
+    /// Their next statement would reach a new stream, and commit alone. After an error they keep
+    /// the stream.
     fn keep_failed_commit(&mut self) -> Result<(), Problem> {
         let seems_open =
             self.has_asked_autocommit && self.stream.session.session.client_has_transaction();
@@ -559,7 +564,7 @@ impl Run {
         Ok(())
     }
 
-    /// Notes what a statement has done to the transaction.
+    /// Records what a statement has done to the transaction.
     fn follow_transaction(&mut self, sql: &str, failure: Option<&ClientError>) {
         let session = &mut self.stream.session.session;
         let breaks_constraint = matches!(failure, Some(ClientError::Failed(Failure::Sql(error)))

@@ -1,5 +1,5 @@
 //! Hrana over a WebSocket. One task reads messages, runs all streams of the socket, and writes the
-//! answers. `lane` runs one stream, and `transport` has the socket itself.
+//! answers. A `lane` runs the requests of one stream, and `transport` has the socket itself.
 //!
 //! *Invariant*: the requests of one stream run in their order. Only the first may wait for another
 //! stream. The node stops reading while too many requests have no answer.
@@ -104,6 +104,7 @@ struct Socket {
     /// Limits the unanswered requests.
     permits: Arc<Semaphore>,
     open: BTreeMap<i32, OpenStream>,
+    /// Session state that has ended, unused, with a closed stream.
     lost: Lost,
     order: Order,
     /// The stream of each open cursor.
@@ -218,7 +219,7 @@ impl Socket {
         };
         let mut held = parsed.unwrap_or_else(|| self.account.hold_nothing());
 
-        // This is read before the request is noted. So `open_stream` itself is not the first one.
+        // `open_stream` does not count as the first request: its stream is not open yet.
         let stream = request.stream_id.and_then(|id| self.open.get(&id));
         let is_first = stream.is_some_and(|stream| !stream.has_request);
 
@@ -321,7 +322,7 @@ impl Socket {
     }
 
     /// Returns the queue of the request's stream, and what that stream's first request has left.
-    /// Notes the streams and cursors that begin or end.
+    /// Records the streams and cursors that begin or end.
     fn stream_of(
         &mut self,
         request: &StreamRequest,

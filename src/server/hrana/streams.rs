@@ -3,8 +3,9 @@
 //! A waiting stream belongs to a task, which watches its time limits. The next request asks that
 //! task for the stream.
 //!
-//! *Invariant*: a baton works once, for one user. The exception is a lone `close`, which also works
-//! with the baton before: a client that lost an answer must be able to release its transaction.
+//! *Invariant*: a baton works once, for one user. The exception is a request that only closes its
+//! stream, which also works with the baton before: a client that lost an answer must be able to
+//! release its transaction.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -67,7 +68,7 @@ struct Ended {
 }
 
 impl Table {
-    /// Ends the user's oldest blank stream. Turso's SDK never closes its streams.
+    /// Ends the user's oldest stream that has no state. Turso's SDK never closes its streams.
     fn end_blank_stream(&mut self, user: &str) -> bool {
         let mut blank = self.open.values_mut().filter(|it| it.is_blank && it.user == user);
         blank.any(|entry| {
@@ -93,7 +94,7 @@ struct Entry {
 }
 
 impl Entry {
-    /// Ends the stream once it waits: it is given to a request that has gone.
+    /// Ends the stream once it waits, by asking for it on a channel whose receiver is dropped.
     fn end(&self) {
         let _ = self.ask.try_send(oneshot::channel().0);
     }
@@ -106,7 +107,7 @@ pub(super) struct Stream {
     pub texts_held: Held,
     /// `None` if the stream ends with its first request.
     pub ticket: Option<Ticket>,
-    /// State for the next baton. The session knows better if a transaction is open.
+    /// State for the next baton. Only the session knows whether a transaction is open.
     pub carried: Carried,
     /// Set while statements are refused, because they belong to a stream that ended this way.
     pub lost: Option<StreamEnd>,
@@ -292,10 +293,13 @@ impl Streams {
         baton: &Baton,
         Purpose { only_closes, has_statements, has_key }: Purpose,
     ) -> Result<Result<Stream, StreamEnd>, Problem> {
+        // The key changes with each start, so a baton from before a restart has a wrong signature.
         let signed = self.sign(baton.id, baton.sequence, baton.carried);
         if !bool::from(signed[24..].ct_eq(&baton.signature)) {
             return Ok(Err(StreamEnd::MemberGone));
         }
+
+        // Use the baton up, and ask the stream's task for the stream.
         let mut last_sequence = baton.sequence;
         let (rules, (give, given)) = (client.context.access.rules(), oneshot::channel());
         if let Some(entry) = self.table.lock().open.get_mut(&baton.id) {
@@ -323,6 +327,8 @@ impl Streams {
         } else {
             drop(give);
         }
+
+        // If the stream does not come, it has ended. The table may still know why.
         let Ok(Ok(mut stream)) = tokio::time::timeout(limits::STREAM_IDLE_MAX, given).await else {
             let table = self.table.lock();
             let may_replace = has_key || baton.carried.in_transaction;
@@ -335,6 +341,7 @@ impl Streams {
                 found => Ok(Err(found.map_or(StreamEnd::Idle, |ended| ended.end))),
             };
         };
+
         if stream.session.session.has_lost_leader() {
             stream.note_end(StreamEnd::LeaderChanged);
             return Ok(Err(StreamEnd::LeaderChanged));
@@ -345,8 +352,8 @@ impl Streams {
 }
 
 impl Ticket {
-    /// Notes the key of the stream's first request. Nobody gets the baton of an earlier attempt, whose
-    /// stream may hold the write slot. So a repeat ends that stream, and a late attempt is refused.
+    /// Records the key of the stream's first request. An earlier attempt's stream may hold the
+    /// write slot, and nobody has its baton. So a repeat ends it, and a late attempt is refused.
     pub(super) fn note_key(&self, key: RequestId, is_repeat: bool) -> Result<(), Problem> {
         let Table { open, repeated, .. } = &mut *self.streams.table.lock();
         if is_repeat {

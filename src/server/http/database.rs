@@ -36,7 +36,7 @@ pub(super) struct SessionDatabase {
 
 pub(super) struct State {
     pub json: JsonSession,
-    /// Level of the next read. One check of the level holds for the rest of the request.
+    /// Read level of the next read. One check of the level holds for the rest of the request.
     level: ReadLevel,
     /// The last error, as it was returned and as `/query` would report it.
     failed: Option<(DbError, Problem)>,
@@ -152,7 +152,7 @@ impl Database for SessionDatabase {
         Err(no_transaction())
     }
 
-    /// Returns a watch that only polls. The node's followers wait for versions instead.
+    /// Returns a watch that only polls. The node's event streams wait for versions instead.
     fn watch(&self, topic: &str) -> Watch {
         Signals::default().watch(topic, Some(Duration::from_secs(1)))
     }

@@ -1,6 +1,6 @@
 //! The generations of libSQL's replicas. A replica knows only its *generation*, and its number of
 //! frames in that generation. When the leader names a later generation, the replica empties its
-//! write-ahead log, and goes on with the next number, at frame 1. docs/decisions/0068 has the reasons.
+//! write-ahead log, and goes on with the next number, at frame 1. See docs/decisions/0068.
 //!
 //! Only the leader that began a generation has its [`Log`]. A leader that cannot repeat a frame
 //! begins a new generation, three numbers later. On its way there, a replica passes *bridges*:
@@ -42,13 +42,14 @@ const GENERATION_BEFORE: u32 = 3;
 const FULL_BRIDGE: u32 = 4;
 
 /// A generation ends when a log has this many frames more than two whole answers. That bounds the
-/// replicas' write-ahead logs, and the leader's ends.
+/// replicas' write-ahead logs, and the leader's list of where answers have ended.
 const FRAMES_EXTRA: u32 = 4096;
 
 /// Limit of the copied pages of all logs of a node. Further parts keep snapshots.
 const COPIED_PAGES_MAX: usize = 32_768;
 
-/// After a repair or a detour, replicas get all pages. So the next one waits this long for each page.
+/// After a repair or a detour (see [`Ending`]), replicas get all pages. So the next one waits this
+/// long for each page.
 const PAUSE_PER_PAGE: Duration = Duration::from_millis(100);
 
 /// The leader looks this often for pages that it need not keep.
@@ -255,7 +256,7 @@ impl Generation {
         Lack::Forgotten
     }
 
-    /// Notes that a replica gets no frames of the generation `number`, and so goes on to the next.
+    /// Records that a replica gets no frames of the generation `number`, and so goes on.
     pub(super) fn send_on(&mut self, number: u32) {
         if let Some(next) = self.logs.get_mut(&number.saturating_add(1)) {
             next.expect_replica();

@@ -25,7 +25,7 @@ pub(super) const POSITION_HEADER: &str = "quire-position";
 
 const KEY_BYTES_MAX: usize = 255;
 
-/// A place in a table that only grows at its end. As text: `HISTORY-OFFSET`.
+/// An offset in a table that only grows at its end. As text: `HISTORY-OFFSET`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     /// Changes when offsets begin again: after a restore, an import or a recovery.

@@ -1,6 +1,6 @@
 //! Options of a URL. Most that a route does not have are harmless, such as a cache buster, and are
-//! ignored. Others show that the client expects an effect, such as `?keep=7d` or `?dry_run`. So does
-//! a body that the route would not read.
+//! ignored. Others show that the client expects an effect, such as `?keep=7d` or `?dry_run`. So
+//! does a body that the route would not read.
 //!
 //! *Invariant*: an unknown option is refused only if ignoring it would change or lose data.
 

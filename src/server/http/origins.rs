@@ -1,5 +1,5 @@
-//! Requests of web pages. A browser sends them with its user's place in the network, and maybe with
-//! its certificate or password. So only the console and the origins in `cors_origins` get in.
+//! Requests of web pages. A browser sends them from inside its user's network, and maybe with its
+//! certificate or password. So only the console and the origins in `cors_origins` get in.
 //!
 //! *Invariant*: a page of another origin gets no answer of a route that knows its caller, and such
 //! a request changes nothing.

@@ -117,7 +117,7 @@ pub(super) struct Arrival {
     pub body: UnreadBody,
 }
 
-/// What the row of a route says about its requests.
+/// What the table of routes says about its requests.
 #[derive(Clone, Copy)]
 pub(crate) struct Traits {
     pub(super) resend: Resend,
@@ -220,7 +220,7 @@ impl HttpRequest {
         name: Option<String>,
         traits: Traits,
     ) -> Result<HttpRequest, Problem> {
-        // Only a member may name the caller. It has made the checks before it forwarded the request.
+        // Only a member may name the caller. It has made the checks before forwarding the request.
         let connection = &arrival.connection;
         let forwarded =
             head.headers.get(CALLER_HEADER).filter(|_| connection.origin == Origin::Member);
@@ -480,8 +480,8 @@ impl RequestParts {
         }
     }
 
-    /// True on a leader that has lost its quorum. The others have probably elected a successor, of
-    /// which this member will not hear. So a request that waits here only keeps its client from it.
+    /// True on a leader that has lost its quorum. The others have probably elected a new leader, of
+    /// which this member will not hear. So waiting here only keeps a client from that leader.
     fn is_cut_off_leader(&self) -> bool {
         let core = self.member().core();
         core.is_cut_off() && core.view().leads
@@ -518,7 +518,7 @@ impl RequestParts {
         BodyReader { body, unread: self.unread.clone(), limit, time_left: limit, bytes: 0 }
     }
 
-    /// Reads the whole body. The caller must be known by now.
+    /// Reads the whole body. The caller must be authorized by now.
     pub(crate) async fn read_body(&self) -> Result<&Bytes, Problem> {
         let (mut reader, max) = (self.take_body(), self.context().frame_bytes_max);
         let too_large = || {

@@ -169,14 +169,15 @@ impl JsonSession {
         let answer = self.start(sql, params, form).await;
         self.session.set_key_actions(Actions::AsSet);
 
-        // A script stops at its first error, before its writes and its closing ON.
+        // A script stops at its first error, before its writes and its final `foreign_keys = ON`.
         if answer.is_err() {
             self.keys.note_use();
         }
         answer
     }
 
-    /// Follows the rebuild of a table, and decides how an earlier session's OFF bears on `sql`.
+    /// Tracks the rebuild of a table. Decides whether `sql` may fire actions of foreign keys, after
+    /// an earlier session has sent `PRAGMA foreign_keys = OFF`.
     async fn key_actions(&mut self, sql: &str) -> Result<Actions, Failure> {
         let in_transaction = self.session.client_has_transaction();
         if !in_transaction {

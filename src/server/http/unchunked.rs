@@ -90,7 +90,7 @@ fn broken_off(mut head: Parts, bytes: Vec<u8>, held: Held) -> Response {
         return Problem::unavailable("UNAVAILABLE", why).into_response();
     }
 
-    // JSON ends with its error. It promises one more byte, so that the transfer fails too.
+    // JSON ends with its error. It announces one more byte, so that the transfer fails too.
     head.headers.insert(CONTENT_LENGTH, (bytes.len() + 1).into());
     let all = stream::iter([Ok(charged(bytes, held))]).chain(stream::once(break_off()));
     Response::from_parts(head, Body::from_stream(all))

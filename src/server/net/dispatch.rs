@@ -81,7 +81,8 @@ impl Dispatcher {
         Arc::new(Dispatcher { context, http, consensus: Handle::current(), stopping, serving })
     }
 
-    /// A node in a container may listen more widely than its settings say, but only for users.
+    /// A node in a container may listen on more addresses than its settings say. Without access
+    /// control, it must still serve only loopback.
     fn is_only_for_loopback(&self) -> bool {
         let config = self.context.member.config();
         config.in_container
@@ -205,7 +206,7 @@ impl Dispatcher {
     async fn serve_client(self: Arc<Dispatcher>, mut accepted: Accepted, word: Word) -> Option<()> {
         // The upgrade fails if the node is stopping and no longer waits for clients.
         let serving = self.serving.upgrade()?;
-        // dqlite has no HTTP, so a host does not guard against web pages.
+        // dqlite has no HTTP, so a host program does not guard against web pages.
         let has_http =
             accepted.origin != Origin::Client || self.context.member.config().hosted.is_none();
         if let Some(handshake) = Handshake::from_word(u64::from_le_bytes(word)) {

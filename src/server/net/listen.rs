@@ -70,7 +70,7 @@ pub(crate) enum Callers {
 }
 
 impl Callers {
-    /// A host checks its clients and peers itself, and then passes them on.
+    /// A host program of libdqlite checks its clients and peers itself, and then passes them on.
     pub(crate) fn of_node(config: &Config) -> Callers {
         if config.hosted.is_some() { Callers::ThisProcess } else { Callers::Any }
     }
@@ -101,8 +101,7 @@ enum Descriptors {
     Plenty,
     /// The process has begun to use the reserve.
     Scarce,
-    /// At least half of the reserve is in use.
-    /// Idle sockets may keep the given number of these.
+    /// At least half of the reserve is in use. Idle sockets may keep this many of the last ones.
     Last(u64),
 }
 
@@ -302,6 +301,7 @@ pub(crate) async fn serve(
         loopback = bind_loopback(context.member.config(), bound).await;
     }
     let mut public = Some(public);
+
     let mut log_time = tokio::time::interval(limits::CLOSINGS_LOG_EVERY);
     loop {
         let (incoming, origin, trusted_as) = tokio::select! {
@@ -322,6 +322,7 @@ pub(crate) async fn serve(
             incoming = accept_if_any(&mut public, callers) => (incoming, Origin::Client, None),
             incoming = accept_if_any(&mut loopback, callers) => (incoming, Origin::Client, None),
         };
+
         match incoming {
             Ok(Incoming { stream, from, descriptors }) => {
                 // The node needs the last descriptors for its files. So it closes the least
@@ -338,6 +339,7 @@ pub(crate) async fn serve(
                     dispatcher.refuse("unknown", "room", why);
                     continue;
                 };
+
                 let is_last = matches!(descriptors, Descriptors::Last(_));
                 permit.state().is_last.store(is_last, Ordering::Relaxed);
                 let mut caller = Caller::stranger(&name_of(&*stream));
@@ -362,6 +364,8 @@ pub(crate) async fn serve(
             }
         }
     }
+
+    // Accept no more, and give the clients a moment to finish.
     drop((public, loopback, in_process, control, serving));
     let _ = tokio::time::timeout(limits::SHUTDOWN_CLOSE_MAX, served.recv()).await;
     context.closings.log_repeated();

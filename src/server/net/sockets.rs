@@ -29,7 +29,7 @@ use quire_client::Stream;
 
 /// Reason in the log when an idle connection is closed to make room for another one.
 pub(crate) const CLOSED_FOR_ANOTHER: &str =
-    "the node needed room for another connection, and this one was silent and had no database open";
+    "the node needed room for another connection, and this one was idle and had no database open";
 
 pub struct Sockets {
     clients_max: usize,
@@ -296,9 +296,9 @@ impl WatchedStream {
         self.unread = Bytes::copy_from_slice(bytes);
     }
 
-    /// Lets the other side read why it was refused, before the connection is closed. A client reads
-    /// only after it has sent its whole request. If the node closed earlier, the client's write
-    /// would fail and it would miss the answer. So the node reads and drops the rest.
+    /// A lingering close: lets the other side read why it was refused. A client reads only after it
+    /// has sent its whole request. If the node closed earlier, the client's write would fail and it
+    /// would miss the answer. So the node reads and drops the rest.
     pub(crate) async fn let_read(&mut self) {
         let until_closed = async {
             self.shutdown().await?;
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_address_leaves_places_to_others() {
+    async fn one_address_leaves_permits_to_others() {
         let sockets = Sockets::new(4, 0);
         let client = |from: u8| sockets.admit(address(from), false).unwrap().for_request();
         let mut greedy: Vec<_> = (0..3).map(|_| client(1).unwrap()).collect();
@@ -441,7 +441,7 @@ mod tests {
 
     /// Otherwise idle connections would use up all file descriptors.
     #[tokio::test(start_paused = true)]
-    async fn the_longest_silent_socket_makes_room() {
+    async fn the_longest_idle_socket_makes_room() {
         let sockets = Sockets::new(1, 0);
         let admit = || sockets.admit(None, false);
         let open: Vec<_> = (0..=limits::SOCKETS_SPARE).map(|_| admit().unwrap()).collect();
@@ -451,20 +451,20 @@ mod tests {
         open[1].state().touch();
         let new = admit().unwrap();
         let closed = |permit: &ConnectionPermit| permit.state().closed().now_or_never().is_some();
-        assert!(closed(&open[2]), "the first silent connection without a database");
+        assert!(closed(&open[2]), "the first idle connection without a database");
         assert!(!closed(&open[0]) && !closed(&open[1]) && !closed(&open[3]) && !closed(&new));
         open.iter().for_each(|permit| permit.state().keep(true));
         new.state().keep(true);
-        assert!(admit().is_none(), "no connection is silent");
+        assert!(admit().is_none(), "no connection is idle");
     }
 
     #[tokio::test(start_paused = true)]
     async fn few_descriptors_are_left_to_those_who_need_no_database() {
         let sockets = Sockets::new(100, 0);
-        let silent = sockets.admit(None, false).unwrap();
+        let idle = sockets.admit(None, false).unwrap();
         tokio::time::advance(limits::SOCKET_SILENCE_MIN).await;
         let permit = sockets.admit(None, true).unwrap();
-        assert!(silent.state().closed().now_or_never().is_some());
+        assert!(idle.state().closed().now_or_never().is_some());
         assert_eq!(permit.for_request().err(), Some(LimitReached::Descriptors));
         assert!(sockets.admit(None, true).is_some(), "the new connection is served");
     }

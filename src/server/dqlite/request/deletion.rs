@@ -1,5 +1,5 @@
-//! dqlite's way to delete a database, which only a hosted node knows:
-//! `BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT`.
+//! dqlite's way to delete a database, which only a node inside of libdqlite (a *hosted* node)
+//! knows: `BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT`.
 //!
 //! SQLite sees neither the PRAGMA nor the COMMIT. The node drops the database while the transaction
 //! holds the write slot, and then rolls the empty transaction back.
@@ -124,7 +124,7 @@ impl DqliteConnection {
         }
     }
 
-    /// Notes that `statement` was run.
+    /// After `statement` has run: records whether a deletion may follow in its transaction.
     pub(super) fn follow(&mut self, statement: &str, has_succeeded: bool) {
         let Some(open) = &mut self.open else { return };
         if sql::control(statement) == Some(Control::Begin) && has_succeeded {
@@ -209,7 +209,7 @@ impl DqliteConnection {
     }
 
     /// Creates the open database again if it is gone. In dqlite, the connections to a deleted
-    /// database go on with an empty one, and hosts keep them in their pools.
+    /// database go on with an empty one, and host programs keep them in their pools.
     pub(super) async fn revive(&mut self) -> Result<(), Refusal> {
         // Quire's own clients send Hello, and expect an error that says what has happened.
         let Some(open) = self.open.as_ref().filter(|_| self.version == 0) else { return Ok(()) };

@@ -8,8 +8,8 @@ use quire_client::wire::{Response, Text, code};
 use super::{DqliteConnection, Refusal};
 
 impl DqliteConnection {
-    /// On a hosted node: waits while the node listens for an existing cluster, and fails if it has
-    /// founded a second one. go-dqlite would follow it, and forget the other members.
+    /// On a hosted node: waits while the new node listens for an existing cluster, and fails if it
+    /// has founded a second one. go-dqlite would follow it, and forget the other members.
     pub(super) async fn check_only_cluster(&mut self) -> Result<(), Refusal> {
         let member = self.client.member();
         let listening = member.network().identity().other_clusters().listening();

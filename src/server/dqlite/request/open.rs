@@ -23,6 +23,7 @@ impl DqliteConnection {
         let (name, role_max) = cut_role(name);
         self.client.require(Need::On(name, Permission::Read)).await?;
         self.client.check_admitted(name)?;
+
         let needs_leader = self.options.replica == Replica::Leader;
         if needs_leader {
             self.client.member().wait_for_leader(limits::OPEN_WAIT_MAX).await;
@@ -35,12 +36,14 @@ impl DqliteConnection {
         if self.has_database() {
             return Err(Refusal::new(code::BUSY, code::ALREADY_OPEN));
         }
+
         let invalid = |_| Refusal::new(code::ERROR, code::INVALID_NAME);
         let name = DatabaseName::new(name).map_err(invalid)?;
         let permit = self.client.take_permit(&self.socket).inspect_err(|why| {
             self.is_refused = true;
             self.client.context.closings.note(format!("a client was refused: {why}"));
         })?;
+
         let (client, record) = (self.client.clone(), self.record.clone());
         let creates = self.options.creates && role_max.is_none_or(|it| it >= Permission::Schema);
         let options = SessionOptions { role_max, creates, ..self.options };
@@ -56,7 +59,7 @@ impl DqliteConnection {
             opened => opened?,
         };
         if self.is_hosted() && self.version == 0 {
-            // A host was written for dqlite, where foreign keys are on.
+            // A host program was written for dqlite, where foreign keys are on.
             session.choose_foreign_keys();
         }
         let statements = Statements::new(self.record.account());
@@ -90,10 +93,7 @@ impl DqliteConnection {
     /// go-dqlite then searches for the leader again.
     fn open_elsewhere(&mut self) -> Result<Response, Refusal> {
         self.open = None;
-        match self.named_itself {
-            true => Ok(Response::Db { id: 0 }),
-            false => Err(Failure::NotLeader.into()),
-        }
+        if self.named_itself { Ok(Response::Db { id: 0 }) } else { Err(Failure::NotLeader.into()) }
     }
 }
 

@@ -126,7 +126,7 @@ impl DqliteConnection {
         Ok(())
     }
 
-    /// Applies changed rules to the open database, and to a dump that is being sent.
+    /// Applies changed access rules to the open database, and to a dump that is being sent.
     #[inline]
     pub(super) fn check_role(&mut self) -> Result<(), Denied> {
         if let Some(More::Dump(dumping)) = &self.more {

@@ -1,10 +1,10 @@
 //! Keeps dqlite's Python client from reporting a lost transaction as committed.
 //!
-//! After some codes, that client assumes a rollback and forgets its transaction. Its next `commit()`
-//! then succeeds without asking the node. The session avoids those codes for all clients where a
-//! statement fails in SQLite. This file covers the other refusals of a request.
+//! After some error codes, that client assumes a rollback and forgets its transaction. Its next
+//! `commit()` then succeeds without asking the node. The session avoids those codes for all clients
+//! where a statement fails in SQLite. This file covers the other refusals of a request.
 //!
-//! The client is known by the id in its Client request: go-dqlite and Quire's own clients give none.
+//! The client is recognized by the id in its Client request: go-dqlite and our clients give none.
 //!
 //! *Invariant*: within a transaction, that client gets no code after which it would forget the
 //! transaction and keep the connection.

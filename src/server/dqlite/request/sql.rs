@@ -130,7 +130,8 @@ impl DqliteConnection {
             sink.names_types = wants_types;
             sink.takes_columns = takes_columns;
             match session.query(sql, values(params)?, once, cancel, sink).await {
-                // A client of one member would not retry after "not leader", so the node does.
+                // The database was replaced during the query. A client that uses only this member
+                // would not retry after "not leader", so the node does.
                 Err(Failed(Failure::NotLeader))
                     if may_repeat && session.met_replacement::<()>(&Err(Failure::NotLeader)) =>
                 {

@@ -112,7 +112,7 @@ impl DqliteConnection {
         out: &mut BytesMut,
     ) -> Result<Progress, Refusal> {
         if with_digest {
-            // The backup of a removed member would pass for a current one.
+            // A removed member has an old copy, whose backup would pass for a current one.
             self.client.check_belongs()?;
         }
         self.client.member().try_to_catch_up().await;

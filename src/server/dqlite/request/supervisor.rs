@@ -1,4 +1,4 @@
-//! Answers to the requests of a supervisor.
+//! Answers to the requests of a supervisor: `quire run`, which sends the pages of a program's file.
 
 use crate::member::supervisors;
 use crate::server::admin::Operation;
@@ -23,7 +23,7 @@ impl DqliteConnection {
             SupervisorAction::Take { machine } => {
                 let machine = machine.to_string_lossy();
                 let taken = supervisors::take(member, supervisor, &names, &machine).await;
-                // A standby is refused several times a second, so only a success gets a line.
+                // A standby is refused several times a second, so only a success is audited.
                 taken.inspect(|_| self.audit_each("take the lease of", &names))
             }
             SupervisorAction::Renew => supervisors::renew(member, supervisor, &names).await,

@@ -43,7 +43,8 @@ impl Run {
             let why = "a condition names a step that does not come before it";
             return Err(self.fail(Problem::bad_request(why)));
         }
-        // The SDK sends a push outside of a transaction, and never as a cursor.
+
+        // Turso's sync SDK sends a push outside of a transaction, and never as a cursor.
         let may_push = !as_entries && !self.stream.session.session.client_has_transaction();
         if may_push && let Some(push) = Push::recognize(batch) {
             return Box::pin(push.run(self, out)).await;
@@ -67,6 +68,7 @@ impl Run {
                 }
                 return Err(problem);
             }
+
             succeeded.push(done.as_ref().map(Result::is_ok));
             let mut error = done.and_then(Result::err);
             if let Some(Problem { message, .. }) = &mut error {
@@ -74,6 +76,7 @@ impl Run {
                 held.resize(held.bytes() + message.len() as u64)
                     .map_err(|it| self.fail(it.into()))?;
             }
+
             if !as_entries {
                 if succeeded[at] != Some(true) {
                     out.put(if at == 0 { "null" } else { ",null" });

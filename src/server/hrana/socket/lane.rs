@@ -3,7 +3,7 @@
 //! On the leader, the stream has a session of its own. In three cases it becomes a client of Hrana
 //! over HTTP instead: on a follower, after a change of leader, and from its first cursor on. It
 //! then holds a *baton*, the text by which each HTTP request names its stream. So the socket
-//! outlives an election, by the rules of batons.
+//! outlives an election, as a stream over HTTP does.
 //!
 //! A request passes [`Lane::run`], [`Lane::answer`] and [`Lane::execute`]. With a baton, it goes on
 //! to [`Lane::relay`]. The futures of the rarer paths are boxed, to keep an idle stream small.

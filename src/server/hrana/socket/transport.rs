@@ -44,8 +44,8 @@ const PROTOCOLS: [&str; 3] = ["hrana3", "hrana2", "hrana1"];
 /// Longest reason in a closing frame.
 const REASON_BYTES_MAX: usize = 123;
 
-/// A receipt waits this long to share a packet with a result. Most clients open and close a stream
-/// for each statement, and wait for neither receipt.
+/// A *receipt*, an answer without a result, waits this long to share a packet with a result. Most
+/// clients open and close a stream for each statement, and wait for neither receipt.
 const RECEIPT_DELAY_MAX: Duration = Duration::from_millis(1);
 
 type Io = TokioIo<Upgraded>;

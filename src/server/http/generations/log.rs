@@ -2,8 +2,8 @@
 //!
 //! A replica asks again for frames that its file has, after a kill or when two clients share the
 //! file. It then compares their pages with its own. So the leader only appends to a log, and keeps
-//! the pages that it has sent. Each answer appends one *part*: the pages that changed since the part
-//! before, and at least page 1. The answer has all parts that the replica lacks.
+//! the pages that it has sent. Each answer appends one *part*: the pages that changed since the
+//! part before, and at least page 1. The answer has all parts that the replica lacks.
 //!
 //! *Invariant*: the page of a frame has the same bytes in each answer. No two answers end at the
 //! same frame.
@@ -105,7 +105,8 @@ impl Round {
     }
 }
 
-/// Answers from one frame on, after which no replica has asked for more.
+/// Counts the answers that began at one frame, and that no replica seems to have stored: none has
+/// asked for the frames after them.
 struct Unstored {
     count: u32,
     /// When the replica should have stored the last one that was counted.
@@ -172,19 +173,19 @@ impl Log {
         Lack::Frames(Round { number: followed.map_or(1, |round| round.number + 1), connection })
     }
 
-    /// Notes that a replica empties its write-ahead log, and will then ask for the first frames.
+    /// Records that a replica empties its write-ahead log, and will then ask for the first frames.
     pub(super) fn expect_replica(&mut self) {
         self.expected = self.expected.saturating_add(1);
     }
 
-    /// Notes a request for the first frames. Returns false if no replica was expected.
+    /// Records a request for the first frames. Returns false if no replica was expected.
     pub(super) fn receive_replica(&mut self) -> bool {
         let was_expected = self.expected > 0;
         self.expected = self.expected.saturating_sub(1);
         was_expected
     }
 
-    /// Notes that a replica has stored `has` frames. Returns the round of the answer that brought
+    /// Records that a replica has stored `has` frames. Returns the round of the answer that brought
     /// them, if it has only just been sent.
     pub(super) fn note_stored(&mut self, has: u32) -> Option<Round> {
         let end = self.ends.get_mut(&has)?;
@@ -218,7 +219,7 @@ impl Log {
         (answer, end)
     }
 
-    /// Notes that the last frame of an answer leaves.
+    /// Records that the last frame of an answer leaves.
     pub(in crate::server::http) fn note_sent(&mut self, frame: u32) {
         let Some(end) = self.ends.get_mut(&frame) else { return };
         let now = Instant::now();

@@ -1,7 +1,7 @@
 //! Passes a request on to another member, over HTTP/2 on a connection between the two members. So
 //! clients need no redirects, and work behind a load balancer.
 //!
-//! The member sends the caller's proof along, and the receiver judges that proof again.
+//! The member sends the caller's credentials along, and the receiver checks them again.
 //!
 //! A frozen leader closes no connection. So a request stops waiting for its member when another
 //! member leads, or none has led for some seconds, unless its member still answers `/livez`.
@@ -41,7 +41,7 @@ const ANSWER_WINDOW_BYTES: u32 = 128 << 10;
 const PING_EVERY: Duration = Duration::from_secs(2);
 const PING_MAX: Duration = Duration::from_secs(8);
 
-/// Time for a new connection: a lookup and four round trips. A leader's successor ends it earlier.
+/// Time for a new connection: a lookup and four round trips. A new leader ends it earlier.
 const CONNECT_MAX: Duration = Duration::from_secs(8);
 
 /// Time that a member has to finish a request after another member has become the leader. Then it
@@ -75,7 +75,7 @@ pub(crate) struct Link {
 pub(crate) struct Forwarder {
     links: Mutex<BTreeMap<NodeId, Link>>,
     /// Held while a connection is made, so that waiting requests share that connection. Each member
-    /// has its own lock, or a frozen leader would hold up the connection to its successor.
+    /// has its own lock, or a frozen leader would hold up the connection to the next one.
     connecting: Mutex<BTreeMap<NodeId, Arc<tokio::sync::Mutex<()>>>>,
 }
 
@@ -93,7 +93,7 @@ pub(crate) struct Recipient {
     pub is_leader: bool,
 }
 
-/// Waits until another member leads in the place of `to`, or none has led for [`NO_LEADER_MAX`].
+/// Waits until another member leads instead of `to`, or none has led for [`NO_LEADER_MAX`].
 async fn replaced(context: &ConnectionContext, to: Recipient) {
     if !to.is_leader {
         return std::future::pending().await;
@@ -104,7 +104,7 @@ async fn replaced(context: &ConnectionContext, to: Recipient) {
     tokio::select! {
         biased;
         true = other_leads => {}
-        // Without a majority, a frozen leader gets no successor.
+        // Without a majority, nobody replaces a frozen leader.
         () = context.member.wait_without_leader(NO_LEADER_MAX) => {}
     }
 }

@@ -18,8 +18,8 @@ pub(crate) enum Repeat {
     WithKey,
     /// A request id of the follower prevents a second execution.
     WithId,
-    /// As `WithKey`, but a leader of 0.17 ignores the key. `takes_id`: without that key, the request
-    /// would be `WithId`.
+    /// As `WithKey`, but a leader of 0.17 ignores the key. `takes_id`: without that key, the
+    /// request would be `WithId`.
     WithHranaKey {
         takes_id: bool,
     },
@@ -70,7 +70,7 @@ impl Effect {
     }
 }
 
-/// Place of a statement in relation to the transaction of its request.
+/// Position of a statement in relation to the transaction of its request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Before,

@@ -74,7 +74,7 @@ impl RelayedTransactions {
     pub(crate) async fn close(&self, forwarder: &Forwarder, context: &ConnectionContext) {
         let close = async |((id, _), relayed): (StreamId, Relayed)| {
             sleep_until(relayed.used_at + MOVE_WAIT).await;
-            // A lone `close` would also work with a baton that is used.
+            // A `close` on its own would also work with a baton that was used already.
             let requests = json!([{ "type": "get_autocommit" }, { "type": "close" }]);
             let body = json!({ "baton": relayed.baton, "requests": requests }).to_string();
             let request =

@@ -78,7 +78,7 @@ impl Attempts {
             None => (call.send(link, None).await, None),
         };
 
-        // A leader that loses its office during a commit does not know the outcome either.
+        // A leader that is deposed during a commit does not know the outcome either.
         let can_find_out = key.is_some() || has_hrana_key || repeat == Repeat::Freely;
         match sent {
             Ok(answer) if can_find_out && has_code(&answer, OUTCOME_UNKNOWN) => {}
@@ -157,7 +157,8 @@ impl HttpRequest {
                 if let Some(answer) = Box::pin(attempts.send(self, leader, repeat)).await {
                     break answer;
                 }
-                // A leader keeps a closed gate only while no voter's is open. Ours then says why.
+                // A leader whose schema gate is closed stays leader only while no voter's gate is
+                // open. So our own gate can tell the client why it is refused.
                 if member.time_without_leader().is_none()
                     && let Ok(name) = self.database()
                     && let Err(closed) = self.client.check_gate(name.as_str())
@@ -174,7 +175,7 @@ impl HttpRequest {
             let is_cut_off = self.is_cut_off_leader();
             // The member that has forwarded a request looks for the leader itself.
             if self.is_forwarded || Instant::now() >= deadline || is_cut_off {
-                // The diagnosis looks only now and then, so it learns of a cut a moment later.
+                // `time_without_leader` is updated periodically, so it shows a lost quorum late.
                 if is_cut_off || member.time_without_leader().is_some() {
                     self.connection.found_no_leader.notify_waiters();
                 }

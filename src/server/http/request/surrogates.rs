@@ -1,5 +1,5 @@
 //! JavaScript can cut a text inside an emoji. Its JSON then has half of a surrogate pair, which
-//! UTF-8 cannot hold. Its drivers for SQLite files store U+FFFD for that half, and so does the node.
+//! UTF-8 cannot hold. Its drivers for SQLite files store U+FFFD for that half, and so do we.
 
 /// Length of an escape such as `\ud83d`.
 const ESCAPE_BYTES: usize = 6;

@@ -22,8 +22,8 @@ impl HttpRequest {
         let _ = self.connection.next.try_send(work);
     }
 
-    /// Waits until the node stops, needs the place of this idle connection, or finds no leader for
-    /// it. A proxy can choose another member only for a new connection. Returns the reason.
+    /// Waits until the node stops, evicts this idle connection, or finds no leader for it. A proxy
+    /// can choose another member only for a new connection. Returns the reason.
     pub(crate) async fn must_close(&self) -> &'static str {
         tokio::select! {
             biased;

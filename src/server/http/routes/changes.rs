@@ -25,7 +25,7 @@ use crate::sqlite::{AllRows, CHANGES_TABLES, Cancel, Value, preupdate};
 use quire_base::{DatabaseName, Freshness, Permission, limits};
 use quire_cli::api::answers::KeptChanges;
 
-/// Interval of the comments that keep a quiet stream open.
+/// Interval of the comments that keep an idle stream open.
 pub(super) const COMMENT_EVERY: Duration = Duration::from_secs(15);
 
 /// Shortest time between two reads of one consumer. A busy database's changes so go in groups.
@@ -151,6 +151,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
     };
     let end = Position::new(call, session.database_id(), recording, newest);
     let at = |offset| Position { offset, ..end };
+
     // Replacements of EventSource that cannot set a header send the option `lastEventId`.
     let last_id = call.option("lastEventId");
     let after = call.option("after");
@@ -164,6 +165,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
             Problem::bad_request(why)
         })?,
     };
+
     // A change may expire at any moment, so a position that was just chosen is not judged again.
     let is_chosen = matches!(given, None | Some("now" | "0" | "oldest"));
     let is_kept = sent == at(sent.offset)
@@ -184,7 +186,7 @@ async fn open_stream(call: &HttpRequest) -> Answer {
 }
 
 /// Returns the end of the change after `offset`, if that change has expired. Only writes remove
-/// changes, so a quiet database still has such changes.
+/// changes, so an idle database still has such changes.
 async fn end_of_expired(session: &mut Session, offset: i64) -> Result<Option<i64>, Problem> {
     Ok(match read(session, EXPIRED, vec![offset.into()]).await?.concat()[..] {
         [Value::Integer(end), Value::Integer(1)] => Some(end),

@@ -1,6 +1,6 @@
 //! `/db/NAME/logs`, `checkpoints` and `leases`. [`quire_events::http`] has their JSON and SQL.
 //!
-//! The leader answers, but any member serves a follower of a log from its own copy.
+//! The leader answers, but any member serves a client that follows a log from its own copy.
 //!
 //! *Invariant*: all events of one stream come from one database. After a restore the stream ends,
 //! and the client's next request finds out if events were lost.
@@ -102,7 +102,7 @@ pub(super) async fn drop_log(Variables(Id { id }): IdPath, call: HttpRequest) ->
     .await
 }
 
-/// The notes about restores could not be read.
+/// The records of restores could not be read.
 fn unread(error: anyhow::Error) -> Problem {
     Problem::unavailable("UNAVAILABLE", error)
 }
@@ -284,7 +284,7 @@ struct Sender {
 }
 
 impl Sender {
-    /// Answers with `text`. A follower then continues, for as long as its database has the name.
+    /// Answers with `text`. With a `follower`, events follow while its database keeps its name.
     async fn start(
         call: &HttpRequest,
         db: Arc<SessionDatabase>,

@@ -293,7 +293,8 @@ async fn upload(
     Ok(json(&import(call, target, state, digest, pages).await?))
 }
 
-/// Imports `pages` as a client of the leader. With their `state`, it repeats the later erasures.
+/// Imports `pages` as a client of the leader. `state` says when they were saved. With it, the
+/// erasures since then are repeated.
 async fn import(
     call: &HttpRequest,
     target: ImportTarget,

@@ -32,7 +32,7 @@ fn page_of(call: &HttpRequest) -> Result<Option<Page>, Problem> {
     };
     let prefix = prefix.unwrap_or_default().into_owned();
     if prefix.contains('*') {
-        // The empty list would say that the set has no databases.
+        // The empty list would say that a database set such as `t_*` has no databases.
         let why = "the option prefix is the beginning of a name, without '*'";
         return Err(Problem::bad_request(why));
     }
@@ -95,7 +95,7 @@ pub(super) async fn caller(call: HttpRequest) -> Answer {
     }
     let is_admin = call.client.has(Need::ADMIN);
     let page = page.map(|page| {
-        // Only a role on a set, or on all databases, reaches the name that is its prefix.
+        // Only a role on a database set, or on all databases, reaches the name that is its prefix.
         let prefix = if page.prefix.is_empty() { "*" } else { &page.prefix };
         let reads_all = call.client.has(Need::On(prefix, Permission::Read));
         CallerPage { next: next(&page, &listed), reads_all }

@@ -1,4 +1,4 @@
-//! `/cluster/name` and `/cluster/predecessors`: what a restore tells this cluster from others by.
+//! `/cluster/name` and `/cluster/predecessors`: how a restore tells this cluster from others.
 
 use serde::Deserialize;
 

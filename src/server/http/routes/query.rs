@@ -1,7 +1,7 @@
 //! `POST /db/NAME/query`: SQL for curl, and for every language with an HTTP client.
 //!
-//! `body` reads the request, this file runs it, and `layout` writes the answer. `libsql` is the same
-//! route in the form that libSQL had before Hrana.
+//! `body` reads the request, this file runs it, and `layout` writes the answer. `libsql` is the
+//! same route in the form that libSQL had before Hrana.
 //!
 //! *Invariant*: a request is one transaction.
 

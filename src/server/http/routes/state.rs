@@ -1,6 +1,6 @@
 //! The state of this node: health, members, metrics and slow statements.
 //!
-//! *Invariant*: without `?leader`, every answer is this node's own, and comes even without a leader.
+//! *Invariant*: without `?leader`, every answer is this node's own, and needs no leader.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,5 @@
-//! `/db/NAME/supervised`: lets a program under `quire run` write the database, and moves that program.
+//! `/db/NAME/supervised`: lets a program under `quire run` write the database, and moves that
+//! program to another machine.
 
 use serde::Deserialize;
 

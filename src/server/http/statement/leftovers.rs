@@ -1,4 +1,4 @@
-//! Asks the database whether a [`Leftover`] matters.
+//! Asks the database whether a [`Leftover`] matters: session state that ends before it is used.
 
 use crate::server::client::ClientError;
 use crate::server::client::lone::unused::Leftover;

@@ -1,8 +1,8 @@
 //! A push of Turso's sync SDK: a batch that lists the changes which a device has made already.
 //!
 //! The list is complete, so no action of a foreign key may add to it, and only its end must be
-//! consistent. Most pushes meet that with foreign keys on. Any other one runs with them off, between
-//! two searches for broken references. docs/decisions/0068 has the reasons.
+//! consistent. Most pushes meet that with foreign keys on. Any other one runs with them off,
+//! between two searches for broken references. docs/decisions/0068 has the reasons.
 //!
 //! *Invariant*: a push keeps all its changes or none. Anybody can send one, so it runs only
 //! statements that its client could have sent itself.
@@ -26,10 +26,10 @@ use super::shifts::NamedColumns;
 const BEGIN: &str = "BEGIN IMMEDIATE";
 const COMMIT: &str = "COMMIT";
 
-/// Beginning of the step after BEGIN. The SDK notes in this table how far each device has pushed.
+/// Beginning of the step after BEGIN. The SDK records in this table how far each device has pushed.
 const CREATE_NOTES: &str = "CREATE TABLE IF NOT EXISTS turso_sync_last_change_id ";
 
-/// Beginning of the step that makes this note. Its values are those of [`FIND_LATER_NOTE`].
+/// Beginning of the step that writes this record. Its values are those of [`FIND_LATER_NOTE`].
 const WRITE_NOTE: &str =
     "INSERT INTO turso_sync_last_change_id(client_id, pull_gen, change_id) VALUES (?, ?, ?)";
 
@@ -45,8 +45,8 @@ pub(super) struct Push<'a> {
 }
 
 impl<'a> Push<'a> {
-    /// Returns `None` unless `batch` has the whole form of a push. The batches of other clients have
-    /// other conditions, even if they name the SDK's table.
+    /// Returns `None` unless `batch` has the whole form of a push. The batches of other clients
+    /// have other conditions, even if they name the SDK's table.
     pub(super) fn recognize(batch: &'a Batch) -> Option<Push<'a>> {
         let [begin, steps @ .., commit] = &batch.steps[..] else { return None };
         let has_frame = begin.stmt.sql.as_deref() == Some(BEGIN)
@@ -114,7 +114,7 @@ fn needs_only_transaction(step: &Step) -> bool {
     })
 }
 
-/// False for a statement that could end the transaction or change a setting, and so avoid the checks.
+/// False for a statement that could avoid the checks: it may end the transaction, or be a PRAGMA.
 fn is_change(sql: &str) -> bool {
     let verbs =
         ["INSERT", "REPLACE", "UPDATE", "DELETE", "WITH", "SELECT", "CREATE", "ALTER", "DROP"];
@@ -180,8 +180,8 @@ impl Attempt<'_> {
         self.commit_without_keys(push).await
     }
 
-    /// Runs the changes as any others. Returns false, and does not commit, if an action of a foreign
-    /// key may have changed a row.
+    /// Runs the changes with foreign keys on. Returns false, and does not commit, if an action of a
+    /// foreign key may have changed a row.
     async fn commit_with_keys(&mut self, push: &Push<'_>) -> Result<bool, Problem> {
         self.begin().await?;
         self.apply(push).await?;
@@ -315,7 +315,7 @@ impl Attempt<'_> {
 }
 
 /// True when the step might succeed without foreign keys. An action can break any constraint, and
-/// the node refuses actions while another client has put the keys in doubt.
+/// the node refuses actions while another session may rely on foreign keys being off.
 fn may_be_of_keys(problem: &Problem) -> bool {
     problem.code.starts_with("SQLITE_CONSTRAINT") || problem.code == "SQLITE_ERROR"
 }

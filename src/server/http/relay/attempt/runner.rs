@@ -119,6 +119,7 @@ impl AttemptRunner {
         if !session.session.client_has_transaction() && !matches!(self.stage, Stage::Unused(_)) {
             self.stage = Stage::Spent;
         }
+
         match (&mut self.stage, effect) {
             (_, Effect::Setting | Effect::Rollback) => session.start_into(sql, params, sink).await,
             (Stage::Unused(once), Effect::Write | Effect::Begin) => {
@@ -140,6 +141,7 @@ impl AttemptRunner {
                 }
                 answer
             }
+
             (Stage::Recording(_) | Stage::Replaying(_), Effect::Commit) => {
                 self.commit(session, sql, sink).await
             }
@@ -155,6 +157,7 @@ impl AttemptRunner {
                 }
                 answer
             }
+
             (Stage::Unused(_) | Stage::Spent, Effect::Read | Effect::Commit) => {
                 session.start_into(sql, params, sink).await
             }

@@ -1,4 +1,5 @@
-//! Repeats the erasures that came after the content of an upload, which may still have their keys.
+//! An *erasure* overwrites the key that encrypts the events of one person. An upload may be older
+//! than an erasure, and still have that key. This file repeats such erasures after the upload.
 //!
 //! *Invariant*: an erasure that was read is either repeated, or listed in the answer. A missing or
 //! damaged database stops no upload, which may be the cure for it.
@@ -68,6 +69,7 @@ impl Erasures {
         let is_own = |cluster: &str| clusters.iter().any(|it| it == cluster);
         let imports = origins::from_id(member, 0).await?;
 
+        // First ask the live databases: the replaced one, and those that may know later erasures.
         let mut read: Vec<DatabaseId> = Vec::new();
         let mut is_complete = false;
         self.unread = self.replaces.then(|| "it was missing".to_owned());
@@ -97,6 +99,7 @@ impl Erasures {
             }
         }
 
+        // If none of them knows all erasures, ask the archives of the databases that were not read.
         let id = self.state.id_in(is_own);
         let mut archived = archives::list(member).await?;
         archived.retain(|it| it.database == self.state.name || Some(it.id) == id);
@@ -111,7 +114,7 @@ impl Erasures {
         Ok(())
     }
 
-    /// Erases the subjects in the new content, and notes the result in `answer`.
+    /// Erases the subjects in the new content, and reports the result in `answer`.
     pub(super) async fn repeat(self, answer: &mut Imported) {
         let name = &self.name;
         if let Some(why) = &self.unread

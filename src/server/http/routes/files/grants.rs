@@ -21,7 +21,7 @@ pub(super) async fn are_for(
     let own_id = state.id_in(|cluster| clusters.iter().any(|it| it == cluster));
 
     let present = member.catalog().by_name(name).filter(|it| it.applied().version > 0);
-    // A new cluster may get its users first. In the backup's own one, a drop has removed its grants.
+    // A new cluster may get its users first. In the backup's own, a drop has removed the grants.
     let Some(present) = present else { return Ok(own_id.is_none()) };
     let lineage = origins::lineage(member, present.id()).await?;
     Ok(own_id == Some(present.id())

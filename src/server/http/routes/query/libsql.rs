@@ -113,8 +113,8 @@ async fn add_error_field(response: Response) -> Response {
     Response::from_parts(head, format!("{}\n", Json::Object(fields)).into())
 }
 
-/// Names the product. The driver asks without its token, and fails if it is refused. So a stranger
-/// gets an answer too, but without the version.
+/// Names the product. The driver asks without its token, and fails if it is refused. So an
+/// anonymous caller gets an answer too, but without the version.
 pub(in crate::server::http) async fn version(call: HttpRequest) -> Answer {
     if !call.client.has(Need::AnyRole) {
         return Ok(typed("text/plain", "Quire\n"));

@@ -1,8 +1,8 @@
 //! The protocol of libSQL's embedded replicas: `info`, `export` and `sync`. The leader answers. A
 //! replica appends *frames* to its write-ahead log: pages with a header.
 //!
-//! *Invariant*: each answer with frames is one transaction, which leaves the present version. Status
-//! 400 is no error to a replica: it ends a sync, or a generation.
+//! *Invariant*: each answer with frames is one transaction, which leaves the applied version.
+//! Status 400 is no error to a replica: it ends a sync, or a generation.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use super::source::{Pages, Source, catch_up, role_for_pages};
 
 const BYTES: &str = "application/octet-stream";
 
-/// Place of the schema cookie in page 1.
+/// Offset of the schema cookie in page 1.
 const COOKIE: std::ops::Range<usize> = 40..44;
 
 /// The variables of `export`.
@@ -46,7 +46,7 @@ fn unknown() -> Problem {
     Problem::new(StatusCode::GONE, "REPLICA_UNKNOWN", why)
 }
 
-/// Returns the present version and the current generation. Fails unless `number` was issued.
+/// Returns the applied version and the current generation. Fails unless `number` was issued.
 async fn locate(
     call: &HttpRequest,
     name: &DatabaseName,
@@ -68,8 +68,8 @@ fn check_page_size(source: &Source) -> Result<(), Problem> {
     (source.page_size == PAGE_SIZE).then_some(()).ok_or_else(refusal)
 }
 
-/// Shifts the schema cookie by the history. A replaced database may have the cookie of the one
-/// before, and an open connection would then keep the old schema.
+/// Adds the id of the database's history to the schema cookie. A replaced database may have the
+/// cookie of the one before, and an open connection would then keep the old schema.
 fn mark(page: PageNo, content: &mut [u8], history: u64) {
     if let (1, Ok(cookie)) = (page, <&mut [u8; 4]>::try_from(&mut content[COOKIE])) {
         *cookie = u32::from_be_bytes(*cookie).wrapping_add(history as u32 >> 2).to_be_bytes();
@@ -167,8 +167,8 @@ async fn plan(
 
 /// Returns the page number for the header of each frame, so that all frames are one transaction.
 ///
-/// The replica's file may be newer than the first parts: after an export, or when another client
-/// of the file has gone ahead. A commit after each part would then mix versions. But SQLite stores a
+/// The replica's file may be newer than the first parts: after an export, or when another client of
+/// the file has gone ahead. A commit after each part would then mix versions. But SQLite stores a
 /// page only once in a transaction, and its frames would get other numbers than ours. So a frame
 /// that a later one overrides names a page beyond the end of the database, which SQLite ignores.
 fn page_numbers(parts: &[Arc<Part>], page_count: u32) -> Vec<PageNo> {

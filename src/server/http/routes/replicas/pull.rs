@@ -1,6 +1,7 @@
 //! `POST /db/NAME/pull-updates`, for Turso's sync SDK and our Rust client. Any member answers.
 //!
-//! *Invariant*: a replica gets all pages, unless the database has had its revision.
+//! *Invariant*: a replica gets all pages, unless the database has had its *revision*: its version,
+//! with that version's digest and history.
 
 use std::time::Duration;
 
