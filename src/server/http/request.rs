@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::extract::{FromRequest, FromRequestParts as _, RawPathParams, Request};
+use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use base64::Engine as _;
 use bytes::{Bytes, BytesMut};
 use futures::FutureExt as _;
@@ -195,14 +195,26 @@ impl UnreadBody {
     }
 }
 
+fn no_connection() -> Problem {
+    Problem::unavailable("UNAVAILABLE", "the request has no connection")
+}
+
+/// For the routes that serve every caller, and so take no [`HttpRequest`].
+impl FromRequestParts<Traits> for Arc<ConnectionContext> {
+    type Rejection = Problem;
+
+    async fn from_request_parts(head: &mut Parts, _: &Traits) -> Result<Self, Problem> {
+        let arrival = head.extensions.get::<Arrival>().ok_or_else(no_connection)?;
+        Ok(arrival.connection.services.context.clone())
+    }
+}
+
 impl FromRequest<Traits> for HttpRequest {
     type Rejection = Problem;
 
     async fn from_request(request: Request, traits: &Traits) -> Result<HttpRequest, Problem> {
         let (mut head, _) = request.into_parts();
-        let Some(arrival) = head.extensions.remove::<Arrival>() else {
-            return Err(Problem::unavailable("UNAVAILABLE", "the request has no connection"));
-        };
+        let arrival = head.extensions.remove::<Arrival>().ok_or_else(no_connection)?;
         let Ok(variables) = RawPathParams::from_request_parts(&mut head, traits).await else {
             return Err(Problem::bad_request("the path is not UTF-8"));
         };
