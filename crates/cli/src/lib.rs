@@ -33,7 +33,7 @@ pub mod sql;
 
 use std::process::ExitCode;
 
-use access::users;
+use access::users::{self, AdminArgs};
 use args::LogArgs;
 use backup::{backups, history, restore};
 use cluster::{digest, health, members, sessions, statements, top};
@@ -79,23 +79,23 @@ pub enum Command {
     #[command(subcommand)]
     Schema(schema::SchemaCommand),
     /// Let the transactions of a database run side by side, if its programs repeat them
-    Concurrent(users::AdminArgs<concurrent::ConcurrentCommand>),
+    Concurrent(AdminArgs<concurrent::ConcurrentCommand>),
     /// Choose the read level of a database's clients that name none
-    Reads(users::AdminArgs<reads::ReadsCommand>),
+    Reads(AdminArgs<reads::ReadsCommand>),
     /// Turn the recording of a database's changes on or off
-    Changes(users::AdminArgs<users::ChangesCommand>),
+    Changes(AdminArgs<users::ChangesCommand>),
     /// Choose who may keep embedded replicas of a database
-    Replicas(users::AdminArgs<replicas::ReplicasCommand>),
+    Replicas(AdminArgs<replicas::ReplicasCommand>),
 
     /// Run an unchanged SQLite program on one machine at a time, and keep its commits in the cluster
     Run(supervisor::RunArgs),
     /// Give a database to such a program, show where it runs, or move it
-    Supervised(users::AdminArgs<supervised::SupervisedCommand>),
+    Supervised(AdminArgs<supervised::SupervisedCommand>),
 
     /// Make, list, verify and schedule backups
     Backup(backups::BackupArgs),
     /// Keep each commit of a database in a directory or bucket
-    Archive(users::AdminArgs<history::ArchiveCommand>),
+    Archive(AdminArgs<history::ArchiveCommand>),
     /// Show what the archive of a database can restore, and its notable commits
     History(history::HistoryArgs),
     /// Make databases from backups, or from an archive at any time
@@ -116,18 +116,18 @@ pub enum Command {
     Digest(digest::DigestArgs),
 
     /// Add, list and remove users and their tokens
-    User(users::AdminArgs<users::UserCommand>),
+    User(AdminArgs<users::UserCommand>),
     /// Turn access control on or off
-    Access(users::AdminArgs<users::AccessCommand>),
+    Access(AdminArgs<users::AccessCommand>),
 
     /// List the event logs of a database; append, read and follow events
-    Events(Box<logs::EventsArgs>),
+    Events(Box<AdminArgs<logs::EventsCommand>>),
     /// List the leases of an application, or end one
     Leases(leases::LeasesArgs),
     /// List, retry, reset and rebuild the projections of an application
     Projections(projections::ProjectionsArgs),
     /// List the erased subjects of an application, or erase them again after a restore
-    Erasures(erasures::ErasuresArgs),
+    Erasures(AdminArgs<erasures::ErasuresCommand>),
 }
 
 pub fn run(command: Command, log: &LogArgs, node: NodeRules) -> Result<ExitCode, CommandError> {

@@ -26,7 +26,7 @@ use crate::api::answers::{Access, AccessChange, KeptChanges, Token, User, Users}
 use crate::args::parse_timeout;
 use crate::credentials::read_password;
 use crate::data::database::ClusterArgs;
-use crate::data::sets::Which;
+use crate::data::sets::{SelectorArg, Which};
 use crate::data::settings;
 use crate::process::{note, say};
 pub use saved::CheckAccounts;
@@ -34,9 +34,9 @@ pub use saved::CheckAccounts;
 #[derive(Clone, Debug, Args)]
 pub struct AdminArgs<C: Subcommand> {
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub(crate) cluster: ClusterArgs,
     #[command(subcommand)]
-    command: C,
+    pub(crate) command: C,
 }
 
 impl<C: Subcommand> AdminArgs<C> {
@@ -144,11 +144,7 @@ pub enum ChangesCommand {
         keep_bytes: Option<ByteSize>,
     },
     /// Stop recording, and remove the recorded changes
-    Off {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Off(SelectorArg),
 }
 
 pub fn user_name(text: &str) -> Result<String, &'static str> {
@@ -297,7 +293,9 @@ pub(crate) async fn changes(api: &Api, command: &ChangesCommand) -> Result<()> {
             let named = kept.into_iter().filter_map(|(name, limit)| Some((name, limit?)));
             (database, Method::PUT, named.collect(), "recorded")
         }
-        ChangesCommand::Off { database } => (database, Method::DELETE, Json::Null, "not recorded"),
+        ChangesCommand::Off(SelectorArg { database }) => {
+            (database, Method::DELETE, Json::Null, "not recorded")
+        }
     };
     let is_one = matches!(database, Which::One(_));
     let (database, answer) = settings::change(api, database, (method, "changes"), body).await?;

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use hyper::Method;
 
-use super::sets::Which;
+use super::sets::SelectorArg;
 use super::settings;
 use crate::api::Api;
 use crate::process::{note, say};
@@ -24,28 +24,22 @@ docs/transactions.md has decorators for Django and SQLAlchemy, and loops for dri
 pub enum ConcurrentCommand {
     /// Make each plain BEGIN concurrent, for a program that repeats a transaction after a conflict
     #[command(after_help = ADVICE)]
-    On {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    On(SelectorArg),
     /// Make only BEGIN CONCURRENT concurrent
-    Off {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Off(SelectorArg),
 }
 
 pub(crate) async fn run(api: &Api, command: &ConcurrentCommand) -> Result<()> {
     let (database, method, said) = match command {
-        ConcurrentCommand::On { database } => (database, Method::PUT, "concurrent"),
-        ConcurrentCommand::Off { database } => (database, Method::DELETE, "not concurrent"),
+        ConcurrentCommand::On(SelectorArg { database }) => (database, Method::PUT, "concurrent"),
+        ConcurrentCommand::Off(SelectorArg { database }) => {
+            (database, Method::DELETE, "not concurrent")
+        }
     };
     let (database, _) =
         settings::change(api, database, (method, "concurrent"), serde_json::Value::Null).await?;
     say(format_args!("{database}: a plain BEGIN is {said}"));
-    if matches!(command, ConcurrentCommand::On { .. }) {
+    if matches!(command, ConcurrentCommand::On(_)) {
         ADVICE.lines().for_each(note);
     }
     Ok(())

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use hyper::Method;
 use serde_json::Value;
 
-use super::sets::Which;
+use super::sets::SelectorArg;
 use super::settings;
 use crate::api::Api;
 use crate::api::answers::DefaultLevel;
@@ -18,23 +18,11 @@ const WARNING: &str = "warning: a lease read can be stale if the leader's clock 
 pub enum ReadsCommand {
     /// Let the leader answer reads without asking a quorum, which relies on its clock
     #[command(after_help = WARNING)]
-    Lease {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Lease(SelectorArg),
     /// Let a quorum confirm each read, as it does by default
-    Linearizable {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Linearizable(SelectorArg),
     /// Print the level
-    Show {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Show(SelectorArg),
 }
 
 pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
@@ -42,14 +30,14 @@ pub(crate) async fn run(api: &Api, command: &ReadsCommand) -> Result<()> {
         settings::change(api, which, (method, "lease-reads"), Value::Null).await
     };
     match command {
-        ReadsCommand::Lease { database } => {
+        ReadsCommand::Lease(SelectorArg { database }) => {
             tell(&change(database, Method::PUT).await?.0, ReadLevel::Lease.name());
             note(WARNING);
         }
-        ReadsCommand::Linearizable { database } => {
+        ReadsCommand::Linearizable(SelectorArg { database }) => {
             tell(&change(database, Method::DELETE).await?.0, ReadLevel::Linearizable.name());
         }
-        ReadsCommand::Show { database } => {
+        ReadsCommand::Show(SelectorArg { database }) => {
             let read = async |name: &str| api.get_as(&format!("/db/{name}/lease-reads")).await;
             settings::for_each(api, database, read, |name, DefaultLevel { level }| {
                 tell(name, &level)

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Subcommand;
 use hyper::Method;
 
-use super::sets::Which;
+use super::sets::SelectorArg;
 use super::settings;
 use crate::api::Api;
 use crate::process::say;
@@ -12,17 +12,9 @@ use crate::process::say;
 #[derive(Clone, Debug, Subcommand)]
 pub enum ReplicasCommand {
     /// Let each user with the role read keep a replica
-    On {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    On(SelectorArg),
     /// Let only admins keep a replica
-    Off {
-        /// Name of the database, or a set such as 't_*'
-        #[arg(value_parser = Which::parse)]
-        database: Which,
-    },
+    Off(SelectorArg),
 }
 
 const ON: &str = "each reader may keep a replica\n\
@@ -30,8 +22,8 @@ const ON: &str = "each reader may keep a replica\n\
 
 pub(crate) async fn run(api: &Api, command: &ReplicasCommand) -> Result<()> {
     let (database, method, said) = match command {
-        ReplicasCommand::On { database } => (database, Method::PUT, ON),
-        ReplicasCommand::Off { database } => {
+        ReplicasCommand::On(SelectorArg { database }) => (database, Method::PUT, ON),
+        ReplicasCommand::Off(SelectorArg { database }) => {
             (database, Method::DELETE, "only admins may keep a replica")
         }
     };

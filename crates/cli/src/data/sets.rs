@@ -39,6 +39,13 @@ impl Which {
     }
 }
 
+#[derive(Clone, Debug, clap::Args)]
+pub struct SelectorArg {
+    /// Name of the database, or a set such as 't_*'
+    #[arg(value_parser = Which::parse)]
+    pub(crate) database: Which,
+}
+
 /// Returns the databases of `set` that the caller may read, in the order of their names.
 pub(crate) async fn list(api: &Api, set: &DatabaseSet) -> Result<Vec<Listed>> {
     let first = format!("/db?prefix={}&limit={}", set.prefix(), limits::DATABASES_LISTED_MAX);

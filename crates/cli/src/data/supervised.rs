@@ -18,23 +18,11 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 #[derive(Clone, Debug, Subcommand)]
 pub enum SupervisedCommand {
     /// Let only a program under `quire run` write to the database
-    On {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
-    },
+    On(DatabaseArg),
     /// Make it an ordinary database again
-    Off {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
-    },
+    Off(DatabaseArg),
     /// Show which machine runs the program, and which wait
-    Status {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
-    },
+    Status(DatabaseArg),
     /// End the program, and start it on a machine that waits
     Handover {
         /// Name of the database
@@ -45,30 +33,33 @@ pub enum SupervisedCommand {
         to: Option<String>,
     },
     /// End the warning about a file that differed from the cluster's
-    ClearAlert {
-        /// Name of the database
-        #[arg(value_parser = DatabaseName::new)]
-        database: DatabaseName,
-    },
+    ClearAlert(DatabaseArg),
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct DatabaseArg {
+    /// Name of the database
+    #[arg(value_parser = DatabaseName::new)]
+    database: DatabaseName,
 }
 
 pub(crate) async fn run(api: &Api, command: &SupervisedCommand) -> Result<()> {
     match command {
-        SupervisedCommand::On { database } => {
+        SupervisedCommand::On(DatabaseArg { database }) => {
             api.call(Method::PUT, &route(database), Value::Null).await?;
             say(format_args!("{database}: only a program under `quire run` may write"));
         }
-        SupervisedCommand::Off { database } => {
+        SupervisedCommand::Off(DatabaseArg { database }) => {
             api.call(Method::DELETE, &route(database), Value::Null).await?;
             say(format_args!("{database}: all clients may write"));
         }
-        SupervisedCommand::Status { database } => {
+        SupervisedCommand::Status(DatabaseArg { database }) => {
             show(database, &api.get_as(&route(database)).await?);
         }
         SupervisedCommand::Handover { database, to } => {
             show(database, &hand_over(api, database, to.as_deref()).await?);
         }
-        SupervisedCommand::ClearAlert { database } => {
+        SupervisedCommand::ClearAlert(DatabaseArg { database }) => {
             api.call(Method::DELETE, &format!("{}/alert", route(database)), Value::Null).await?;
             say(format_args!("{database}: no alert"));
         }

@@ -23,6 +23,7 @@ use quire_client::{Client, DriverError, Options};
 use quire_events::db::Cluster;
 use quire_events::erasure;
 
+use crate::access::users::AdminArgs;
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::readable::Readable;
 use crate::data::upload::UnknownOutcome;
@@ -34,16 +35,8 @@ pub(crate) use sources::{Found, Sources};
 /// Time limit for a read that only decides about a warning.
 const PROBE_MAX: Duration = Duration::from_secs(10);
 
-#[derive(Clone, Debug, Args)]
-pub struct ErasuresArgs {
-    #[command(flatten)]
-    cluster: ClusterArgs,
-    #[command(subcommand)]
-    command: ErasuresCommand,
-}
-
 #[derive(Clone, Debug, Subcommand)]
-enum ErasuresCommand {
+pub enum ErasuresCommand {
     /// Print the erased subjects as JSON strings, one on each line
     List {
         /// Name of the database
@@ -69,7 +62,7 @@ pub struct RepeatArgs {
     pub no_erasures: bool,
 }
 
-pub(crate) async fn run(args: &ErasuresArgs) -> Result<()> {
+pub(crate) async fn run(args: &AdminArgs<ErasuresCommand>) -> Result<()> {
     let client = connect(&args.cluster)?;
     match &args.command {
         ErasuresCommand::List { database } => {

@@ -25,8 +25,8 @@ use quire_events::log::{Error, Event, Filter, Log};
 use quire_events::{http, schema};
 
 use super::checkpoints;
+use crate::access::users::AdminArgs;
 use crate::api::{Api, Refused};
-use crate::data::database::ClusterArgs;
 use crate::process::{CommandError, note, say};
 
 /// Limit of standard input. UTF-16 takes up to twice the bytes of the payload.
@@ -35,16 +35,8 @@ const INPUT_BYTES_MAX: usize = 4 * PAYLOAD_BYTES_MAX;
 /// Pause of `follow` after the cluster has not answered.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Debug, Args)]
-pub struct EventsArgs {
-    #[command(flatten)]
-    cluster: ClusterArgs,
-    #[command(subcommand)]
-    command: EventsCommand,
-}
-
 #[derive(Clone, Debug, Subcommand)]
-enum EventsCommand {
+pub enum EventsCommand {
     /// List the logs, with the number of the last event of each
     List {
         /// Name of the database
@@ -89,7 +81,7 @@ enum EventsCommand {
 }
 
 #[derive(Clone, Debug, Args)]
-struct AppendArgs {
+pub struct AppendArgs {
     /// Name of the database
     database: String,
     /// Name of the log
@@ -115,7 +107,7 @@ struct AppendArgs {
 }
 
 #[derive(Clone, Debug, Args)]
-struct Selection {
+pub struct Selection {
     /// Name of the database
     database: String,
     /// Name of the log
@@ -152,7 +144,7 @@ fn parse_source(text: &str) -> Result<(String, String), &'static str> {
     Ok((kind.to_owned(), id.to_owned()))
 }
 
-pub(crate) async fn run(args: &EventsArgs) -> Result<(), CommandError> {
+pub(crate) async fn run(args: &AdminArgs<EventsCommand>) -> Result<(), CommandError> {
     let open = |database: &str, create: bool| -> Result<Arc<dyn Database>> {
         let client = args.cluster.client_with(Options { create, ..Options::default() })?;
         Ok(Arc::new(Cluster::new(client.database(database))))
