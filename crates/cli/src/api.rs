@@ -113,6 +113,10 @@ impl Api {
         self.get_as(path).await
     }
 
+    pub(crate) async fn delete(&self, path: &str) -> Result<Value> {
+        self.call(Method::DELETE, path, Value::Null).await
+    }
+
     /// Sends JSON, and reads the answer into a `T`.
     pub(crate) async fn call_as<T: DeserializeOwned>(
         &self,

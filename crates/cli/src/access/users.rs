@@ -166,7 +166,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
         }
         UserCommand::List { mode, .. } => list(&api.get_as("/users").await?, *mode)?,
         UserCommand::Remove { name } => {
-            api.call(Method::DELETE, &format!("/users/{name}"), Json::Null).await?;
+            api.delete(&format!("/users/{name}")).await?;
             say(format_args!("{name}: removed"));
         }
         UserCommand::Token { name, database, role, valid_for } => {
@@ -182,7 +182,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
             warn(&answer);
         }
         UserCommand::Revoke { id } => {
-            api.call(Method::DELETE, &format!("/tokens/{id}"), Json::Null).await?;
+            api.delete(&format!("/tokens/{id}")).await?;
             say("the token is removed");
         }
         UserCommand::Export { file } => saved::export(api, file).await?,

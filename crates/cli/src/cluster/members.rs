@@ -191,15 +191,13 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             Ok(())
         }
         ClusterCommand::ClearLoss(asked) => {
-            let answer =
-                asked.api().call(Method::DELETE, "/cluster/loss", serde_json::Value::Null).await?;
+            let answer = asked.api().delete("/cluster/loss").await?;
             let was_none = ClearedLoss::deserialize(&answer)?.cleared.is_empty();
             let text = if was_none { "no loss was reported" } else { "the report is cleared" };
             asked.show(&[answer], |_| text.to_owned())
         }
         ClusterCommand::ConfirmCopy(asked) => {
-            let answer =
-                asked.api().call(Method::DELETE, "/cluster/copy", serde_json::Value::Null).await?;
+            let answer = asked.api().delete("/cluster/copy").await?;
             let text = if ConfirmedCopy::deserialize(&answer)?.confirmed {
                 "this cluster deletes old files at its destinations again"
             } else {

@@ -3,7 +3,6 @@
 use anyhow::Result;
 use clap::Args;
 use comfy_table::{Cell, CellAlignment, ColumnConstraint, Table, Width};
-use hyper::Method;
 
 use crate::api::answers::{Statements, Totals};
 use crate::data::database::ClusterArgs;
@@ -38,7 +37,7 @@ pub(crate) async fn run(args: &StatementsArgs) -> Result<()> {
     let database = &args.database;
     let path = format!("/db/{database}/statements");
     if args.reset {
-        api.call(Method::DELETE, &path, serde_json::Value::Null).await?;
+        api.delete(&path).await?;
         say(format_args!("{database}: the leader counts from zero"));
         return Ok(());
     }

@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use hyper::Method;
 use serde_json::json;
 
-use super::database::{explain, granted_on, look_up};
+use super::database::{explain, granted_on, look_up_users};
 use super::sets::SetRoles;
 use crate::api::Api;
 use crate::api::answers::Imported;
@@ -50,7 +50,7 @@ pub(super) async fn run(
 
     // The copy is made, so a closed output is no failure.
     let _ = output.line(&format!("{to}: copied version {version} of {from}, {}", ByteSize(bytes)));
-    let users = look_up(client, None, "/users").await.unwrap_or_default();
+    let users = look_up_users(client).await;
     SetRoles::of(&users).note_gains(&[to], None);
     let granted = granted_on(&users, to);
     if !granted.is_empty() {

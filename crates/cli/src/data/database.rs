@@ -42,6 +42,11 @@ impl ClusterArgs {
         self.client_with(Options::default())
     }
 
+    /// Returns a client that creates no database by using it.
+    pub(crate) fn client_no_create(&self) -> Result<Client> {
+        self.client_with(Options { create: false, ..Options::default() })
+    }
+
     pub fn api(&self) -> Api {
         Api { addresses: self.server.addresses(), timeout: self.timeout }
     }
@@ -133,8 +138,7 @@ pub async fn execute(
             (client.rename_database(name, to).await, format!("{name}: renamed to {to}"))
         }
         DatabaseCommand::Drop { name } => {
-            let granted =
-                granted_on(&look_up(client, None, "/users").await.unwrap_or_default(), name);
+            let granted = granted_on(&look_up_users(client).await, name);
             if !granted.is_empty() {
                 let advice = "`quire restore` brings them back only with --with-tokens";
                 notes.push(format!("removed with it: {}; {advice}", granted.join(", ")));
@@ -146,7 +150,7 @@ pub async fn execute(
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
     if let DatabaseCommand::Rename { name, to } = command {
-        SetRoles::read(client).await.note_gains(&[to], Some(name));
+        SetRoles::of(&look_up_users(client).await).note_gains(&[to], Some(name));
         notes.extend(archive_after_rename(client, to).await);
     }
     if let DatabaseCommand::Drop { name } = command {
@@ -243,6 +247,11 @@ pub async fn look_up<T: DeserializeOwned>(
             return answer;
         }
     }
+}
+
+/// The result only goes into notes, so a failed request gives an empty list.
+pub(super) async fn look_up_users(client: &Client) -> Users {
+    look_up(client, None, "/users").await.unwrap_or_default()
 }
 
 /// Describes the roles and tokens for exactly this database.

@@ -12,7 +12,7 @@ use clap::Args;
 use crate::data::database::ClusterArgs;
 use crate::process::unless_interrupted;
 use quire_base::sql::{self, lexer::quoted};
-use quire_client::{Options, RowStream, Session, params};
+use quire_client::{RowStream, Session, params};
 use quire_disk::directory_of;
 
 use super::import::table::Table;
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: &ExportArgs) -> Result<()> {
         (None, None) if args.table.is_none() && args.query.is_none() => Format::Sql,
         (None, None) => Format::Csv,
     };
-    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let client = args.cluster.client_no_create()?;
     let session = &mut client.database(&args.database).session();
     match file {
         Some(path) => unless_interrupted(to_file(args, format, session, path)).await,

@@ -43,7 +43,6 @@ use crate::data::upload::UNCHANGED;
 use crate::events::erasures::RepeatArgs;
 use crate::process::say;
 use quire_base::{DatabaseName, sql};
-use quire_client::Client;
 
 use crate::data::files::input::Format;
 use crate::data::files::plan::Options;
@@ -81,14 +80,6 @@ pub struct ImportArgs {
     options: Options,
 }
 
-impl ImportArgs {
-    /// Returns a client that creates no database by using it.
-    fn client(&self) -> Result<Client> {
-        let options = quire_client::Options { create: false, ..quire_client::Options::default() };
-        self.cluster.client_with(options)
-    }
-}
-
 pub(crate) async fn run(args: &ImportArgs, functions: Functions) -> Result<()> {
     match &args.table {
         Some(table) => fill(args, table).await,
@@ -97,7 +88,7 @@ pub(crate) async fn run(args: &ImportArgs, functions: Functions) -> Result<()> {
 }
 
 async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
-    let client = args.client()?;
+    let client = args.cluster.client_no_create()?;
     let database = args.database.as_str();
     let mut session = client.database(database).session();
     let (table, is_missing) = match Table::look_up(&mut session, name).await {

@@ -9,7 +9,6 @@ use anyhow::{Result, bail, ensure};
 use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
 
-use super::database::look_up;
 use crate::api::Api;
 use crate::api::answers::{DatabasePage, Listed, Users};
 use crate::process::note;
@@ -163,11 +162,6 @@ pub(crate) fn progress_bar(tenants: usize) -> ProgressBar {
 pub(crate) struct SetRoles(Vec<(DatabaseSet, String, Permission)>);
 
 impl SetRoles {
-    /// The result only goes into notes, so a cluster that does not tell has no such roles.
-    pub(crate) async fn read(client: &Client) -> SetRoles {
-        SetRoles::of(&look_up(client, None, "/users").await.unwrap_or_default())
-    }
-
     pub(crate) fn of(listed: &Users) -> SetRoles {
         let mut roles = Vec::new();
         for user in &listed.users {

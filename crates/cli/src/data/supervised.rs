@@ -50,7 +50,7 @@ pub(crate) async fn run(api: &Api, command: &SupervisedCommand) -> Result<()> {
             say(format_args!("{database}: only a program under `quire run` may write"));
         }
         SupervisedCommand::Off(DatabaseArg { database }) => {
-            api.call(Method::DELETE, &route(database), Value::Null).await?;
+            api.delete(&route(database)).await?;
             say(format_args!("{database}: all clients may write"));
         }
         SupervisedCommand::Status(DatabaseArg { database }) => {
@@ -60,7 +60,7 @@ pub(crate) async fn run(api: &Api, command: &SupervisedCommand) -> Result<()> {
             show(database, &hand_over(api, database, to.as_deref()).await?);
         }
         SupervisedCommand::ClearAlert(DatabaseArg { database }) => {
-            api.call(Method::DELETE, &format!("{}/alert", route(database)), Value::Null).await?;
+            api.delete(&format!("{}/alert", route(database))).await?;
             say(format_args!("{database}: no alert"));
         }
     }

@@ -19,7 +19,7 @@ use rusqlite::Connection;
 use quire_backup::erasures::{SavedState, erase_in, is_damage, shows_key_table};
 use quire_base::DatabaseId;
 use quire_client::wire::code;
-use quire_client::{Client, DriverError, Options};
+use quire_client::{Client, DriverError};
 use quire_events::db::Cluster;
 use quire_events::erasure;
 
@@ -63,7 +63,7 @@ pub struct RepeatArgs {
 }
 
 pub(crate) async fn run(args: &AdminArgs<ErasuresCommand>) -> Result<()> {
-    let client = connect(&args.cluster)?;
+    let client = args.cluster.client_no_create()?;
     match &args.command {
         ErasuresCommand::List { database } => {
             let mut subjects = Vec::new();
@@ -133,7 +133,7 @@ impl Erasures {
         replaces: bool,
     ) -> Result<Erasures> {
         Ok(Erasures {
-            client: connect(cluster)?,
+            client: cluster.client_no_create()?,
             name: name.to_owned(),
             args: args.clone(),
             replaces,
@@ -383,10 +383,6 @@ pub(crate) fn unreadable(name: &str, cause: &anyhow::Error) -> anyhow::Error {
         "cannot read the erasures of {name} ({cause:#}): try again, or use --no-erasures, with \
          which erased keys may work again"
     )
-}
-
-fn connect(cluster: &ClusterArgs) -> Result<Client> {
-    cluster.client_with(Options { create: false, ..Options::default() })
 }
 
 fn count(subjects: &[String]) -> String {

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 
 use crate::output::table::{Mode, Output};
-use quire_client::{Options, Value};
+use quire_client::Value;
 use quire_events::db::Cluster;
 use quire_events::{lease, schema};
 
@@ -44,7 +44,7 @@ enum LeasesCommand {
 }
 
 pub(crate) async fn run(args: &LeasesArgs) -> Result<()> {
-    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let client = args.cluster.client_no_create()?;
     let (LeasesCommand::List { database, .. } | LeasesCommand::End { database, .. }) =
         &args.command;
     let db = Cluster::new(client.database(database));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::{Args, Subcommand};
-use hyper::{Method, StatusCode};
+use hyper::StatusCode;
 use serde_json::Value as Json;
 use serde_json::value::RawValue;
 use tokio::io::Interest;
@@ -187,7 +187,7 @@ async fn list(db: &dyn Database, mode: Mode) -> Result<()> {
 async fn drop_log(api: &Api, database: &str, log: &str) -> Result<()> {
     // The node skips an empty part of a path, so the request would reach another route.
     ensure!(!database.is_empty() && !log.is_empty(), "a name must not be empty");
-    let answer = api.call(Method::DELETE, &http::log_path(database, log), Json::Null).await?;
+    let answer = api.delete(&http::log_path(database, log)).await?;
     let count = &answer["dropped_events"];
     say(format_args!("{log}: dropped, with {count} event{}", if count == 1 { "" } else { "s" }));
     Ok(())

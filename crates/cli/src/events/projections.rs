@@ -12,7 +12,7 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::output::table::{Mode, Output};
-use quire_client::{Options, Value};
+use quire_client::Value;
 use quire_events::db::{Cluster, Database};
 use quire_events::http::lags::Listed;
 use quire_events::poison::{Poison, State};
@@ -102,7 +102,7 @@ pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
 }
 
 async fn execute(args: &ProjectionsArgs) -> Result<()> {
-    let client = args.cluster.client_with(Options { create: false, ..Options::default() })?;
+    let client = args.cluster.client_no_create()?;
     let open = |database: &str| Cluster::new(client.database(database));
     let mut output = Output::stdout(args.mode);
     match &args.command {

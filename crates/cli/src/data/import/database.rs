@@ -119,7 +119,8 @@ fn with_erasures(
 /// database to replace.
 async fn check_present(args: &ImportArgs, opened: &mut Opened) -> Result<bool> {
     let name = args.database.as_str();
-    let compared = contents::compare(&args.client()?, name, opened.source.sqlite()).await;
+    let client = args.cluster.client_no_create()?;
+    let compared = contents::compare(&client, name, opened.source.sqlite()).await;
     match compared.map_err(|error| anyhow!("{error:#}{UNCHANGED}"))? {
         Present::Missing => return Ok(false),
         Present::Hidden(error) if args.run.dry_run => return Err(error.into()),

@@ -15,16 +15,12 @@ use crate::api::answers::Listed;
 use crate::data::sets::{self, Round};
 use crate::process::{note, say, say_json};
 use quire_base::{DatabaseId, DatabaseSet};
-use quire_client::{Client, Options};
+use quire_client::Client;
 use quire_schema::Replicated;
 use quire_schema::migrate::{self, Entry, Folder, Migration, Report, State};
 
 /// Times that the command lists the set, to meet tenants that were created, renamed or restored.
 const PASSES_MAX: usize = 20;
-
-fn connect(args: &MigrateArgs) -> Result<Client> {
-    args.cluster.client_with(Options { create: false, ..Options::default() })
-}
 
 /// A tenant's triggers and views run with the caller's role, and the tenant may have written them.
 fn with_role_schema(name: &str) -> String {
@@ -45,7 +41,7 @@ pub(super) async fn run(
     migration: &Migration<'_>,
 ) -> Result<()> {
     let api = args.cluster.api();
-    let client = connect(args)?;
+    let client = args.cluster.client_no_create()?;
     let migrate = async |name: &str| {
         let database = Replicated::new(client.clone(), &with_role_schema(name));
         unless_gone(&client, name, migration.run(&database).await.map_err(Into::into)).await
@@ -138,7 +134,7 @@ impl std::fmt::Display for Tally {
 /// Lists the tenants that lack a file, and then fails.
 pub(super) async fn status(args: &MigrateArgs, set: &DatabaseSet, folder: &Folder) -> Result<()> {
     let api = args.cluster.api();
-    let client = connect(args)?;
+    let client = args.cluster.client_no_create()?;
     let tenants = sets::list(&api, set).await?;
     if tenants.is_empty() {
         return Err(sets::no_match(set));

@@ -18,7 +18,7 @@ use quire_base::{DatabaseId, DatabaseName, DatabaseSet};
 use quire_client::{Client, DriverError};
 use quire_events::erasure;
 
-use super::{connect, count};
+use super::count;
 use crate::api::answers::{Identity, Listed};
 use crate::api::{Api, Unanswered, unless_refused};
 use crate::backup::history::past;
@@ -52,7 +52,8 @@ pub(crate) struct Found {
 
 impl<'a> Sources<'a> {
     pub(crate) fn new(cluster: &ClusterArgs, keys: &'a Identities) -> Result<Sources<'a>> {
-        let (api, client) = (cluster.api(), connect(cluster)?);
+        let api = cluster.api();
+        let client = cluster.client_no_create()?;
         Ok(Sources { api, client, keys, running: OnceCell::new(), surveys: Mutex::default() })
     }
 
