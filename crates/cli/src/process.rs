@@ -49,6 +49,11 @@ pub(crate) fn shell_word(text: &str) -> String {
     shlex::try_quote(text).unwrap_or(text.into()).into_owned()
 }
 
+/// Returns a count with its noun, as in `1 row` and `2 rows`.
+pub(crate) fn plural(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
 /// Prints each item as one line of JSON.
 pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> Result<()> {
     Ok(lines

@@ -28,7 +28,7 @@ use crate::args::{ServerArgs, parse_wait};
 use crate::ask::{self, ANSWER_MAX, learn_name};
 use crate::credentials::THIS_NODE;
 use crate::data::schema;
-use crate::process::{note, say, say_json};
+use crate::process::{note, plural, say, say_json};
 
 /// Time after which `list` checks whether a leader can be elected at all.
 const LEADER_PATIENCE: Duration = Duration::from_secs(1);
@@ -616,15 +616,10 @@ fn table(lines: &[MemberLine]) -> String {
         _ if lines.iter().all(|line| !line.leader) => {
             format!("{text}\nNo member leads, so no write is acknowledged.")
         }
-        voters => format!("{text}\n{}", on_disks(voters / 2 + 1)),
-    }
-}
-
-/// Describes the number of disks that have a write when it is acknowledged.
-fn on_disks(count: usize) -> String {
-    match count {
-        1 => "An acknowledged write is on 1 disk.".to_owned(),
-        more => format!("An acknowledged write is on {more} disks."),
+        voters => {
+            let disks = plural(voters as u64 / 2 + 1, "disk");
+            format!("{text}\nAn acknowledged write is on {disks}.")
+        }
     }
 }
 

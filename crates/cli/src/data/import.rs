@@ -41,13 +41,13 @@ use crate::data::Functions;
 use crate::data::database::{ClusterArgs, explain, is_missing_database};
 use crate::data::upload::UNCHANGED;
 use crate::events::erasures::RepeatArgs;
-use crate::process::say;
+use crate::process::{plural, say};
 use quire_base::{DatabaseName, sql};
 
 use crate::data::files::input::Format;
 use crate::data::files::plan::Options;
 use load::Load;
-use report::{RunArgs, count_of_rows};
+use report::RunArgs;
 use table::Table;
 
 #[derive(Clone, Debug, Args)]
@@ -113,7 +113,7 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
         let rows =
             if is_missing { load.rehearsed_rows() } else { load.insert(&mut session).await? };
         let create = if is_missing { "create the database, and " } else { "" };
-        let rows = count_of_rows(rows);
+        let rows = plural(rows, "row");
         say(format_args!("{database}: would {create}import {rows} into {name}{UNCHANGED}"));
         return Ok(());
     }
@@ -127,7 +127,7 @@ async fn fill(args: &ImportArgs, name: &str) -> Result<()> {
     } else {
         load.insert(&mut session).await?
     };
-    let rows = count_of_rows(rows);
+    let rows = plural(rows, "row");
     say(format_args!("{database}: imported {rows} into {name}"));
     Ok(())
 }

@@ -11,7 +11,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::api::Api;
 use crate::api::answers::{DatabasePage, Listed, Users};
-use crate::process::note;
+use crate::process::{note, plural};
 use quire_base::{DatabaseName, DatabaseSet, Permission, limits};
 use quire_client::wire::code;
 use quire_client::{Client, DriverError};
@@ -141,7 +141,7 @@ impl<'a> Round<'a> {
 }
 
 pub(crate) fn count(databases: usize) -> String {
-    format!("{databases} database{}", if databases == 1 { "" } else { "s" })
+    plural(databases as u64, "database")
 }
 
 /// Joins the first of `names`.

@@ -27,7 +27,7 @@ use crate::access::users::AdminArgs;
 use crate::data::database::{ClusterArgs, explain};
 use crate::data::readable::Readable;
 use crate::data::upload::UnknownOutcome;
-use crate::process::{note, say, shell_word, unless_interrupted};
+use crate::process::{note, plural, say, shell_word, unless_interrupted};
 use known::KnownSubjects;
 use lists::{lines, read_file, write_file};
 pub(crate) use sources::{Found, Sources};
@@ -386,5 +386,5 @@ pub(crate) fn unreadable(name: &str, cause: &anyhow::Error) -> anyhow::Error {
 }
 
 fn count(subjects: &[String]) -> String {
-    format!("{} erasure{}", subjects.len(), if subjects.len() == 1 { "" } else { "s" })
+    plural(subjects.len() as u64, "erasure")
 }

@@ -21,7 +21,7 @@ use quire_events::projections::admin::{self, Generation, Passed, Status};
 
 use super::checkpoints::all_checkpoints;
 use crate::data::database::ClusterArgs;
-use crate::process::{note, say, shell_word};
+use crate::process::{note, plural, say, shell_word};
 
 /// Beginning of the name of a consumer's checkpoint.
 const CONSUMER: &str = "reactor:";
@@ -132,7 +132,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
         ProjectionsCommand::Accept(Target { database, name }) => {
             let accepted = admin::accept_passed(&open(database), name).await?;
             let count: u64 = accepted.iter().map(|it| it.events + it.doubtful).sum();
-            say(format_args!("{name}: {} no longer reported", events(count)));
+            say(format_args!("{name}: {} no longer reported", plural(count, "event")));
             Ok(())
         }
         ProjectionsCommand::Retry { target, event: Some(event), .. } => {
@@ -150,10 +150,7 @@ async fn execute(args: &ProjectionsArgs) -> Result<()> {
             if let (0, Some(aggregate)) = (count, aggregate) {
                 bail!("{aggregate} has not failed in {name}: see `quire projections status`");
             }
-            say(format_args!(
-                "{name}: {count} failure{} cleared",
-                if count == 1 { "" } else { "s" }
-            ));
+            say(format_args!("{name}: {} cleared", plural(count, "failure")));
             Ok(())
         }
         ProjectionsCommand::Reset(Target { database, name }) => {
@@ -232,14 +229,14 @@ async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result
         if *passed > 0 {
             note(format_args!(
                 "{lacking} lacks {} of the type {kind}, which another build did not handle",
-                events(*passed)
+                plural(*passed, "event")
             ));
         }
         if *doubtful > 0 {
             note(format_args!(
                 "{lacking} lacks {} of the type {kind}, unless your build on quire-events 0.16 or \
                  earlier handled that type",
-                events(*doubtful)
+                plural(*doubtful, "event")
             ));
         }
     }
@@ -252,10 +249,6 @@ async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result
         ));
     }
     Ok(())
-}
-
-fn events(count: u64) -> String {
-    format!("{count} event{}", if count == 1 { "" } else { "s" })
 }
 
 /// Fails if one of the failures of `new` stops its rebuild. A parked event does not.

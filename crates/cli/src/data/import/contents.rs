@@ -11,11 +11,12 @@ use rusqlite::Connection;
 use crate::data::database::explain;
 use crate::data::readable::Readable;
 use crate::output::escape::one_line;
+use crate::process::plural;
 use quire_base::sql::lexer::{self, quoted};
 use quire_client::{Client, DriverError};
 use quire_events::db::{Database, DbError, ReadLevel, Statement};
 
-use super::report::{count_of_rows, first_rows, show_rows};
+use super::report::{first_rows, show_rows};
 use crate::data::files::remarks::{self, Finding};
 
 const TABLES: &str = r"SELECT name FROM pragma_table_list
@@ -115,7 +116,7 @@ pub(super) fn show(file: &Connection, checks: bool, out: &mut dyn Write) -> Resu
         };
 
         // A closed pipe is no error.
-        let _ = writeln!(out, "table {}: {}", one_line(table), count_of_rows(count.unsigned_abs()));
+        let _ = writeln!(out, "table {}: {}", one_line(table), plural(count.unsigned_abs(), "row"));
         if at < SHOWN_TABLES
             && count > 0
             && let Ok((names, rows)) = first_rows(file, &format!("SELECT * {from}"))

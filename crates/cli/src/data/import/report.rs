@@ -102,10 +102,6 @@ pub(super) fn advice_to_add(database: &str, file: &Path) -> String {
     )
 }
 
-pub(super) fn count_of_rows(count: u64) -> String {
-    format!("{count} row{}", if count == 1 { "" } else { "s" })
-}
-
 /// Returns the first rows of a query, written as SQL so that their types show.
 pub(super) fn first_rows(
     sqlite: &rusqlite::Connection,

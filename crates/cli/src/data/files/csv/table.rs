@@ -18,6 +18,7 @@ use crate::data::files::field::{self, Notation};
 use crate::data::files::plan::{Open, Options};
 use crate::data::files::remarks::{self, Remarks};
 use crate::data::files::values::is_data;
+use crate::process::plural;
 
 /// Most rows at the end of a file that are taken for notes.
 pub(super) const NOTES_MAX: usize = 30;
@@ -399,10 +400,9 @@ impl CsvFile {
     }
 
     pub(super) fn describe(&self, record: &Record) -> String {
-        let (line, width) = (record.line, record.width());
-        let plural = if width == 1 { "" } else { "s" };
+        let columns = plural(record.width() as u64, "column");
         let separator = separator_name(self.layout.separator);
-        format!("line {line} has {width} column{plural} (separator {separator})")
+        format!("line {} has {columns} (separator {separator})", record.line)
     }
 }
 
