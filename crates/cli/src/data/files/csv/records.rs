@@ -56,9 +56,7 @@ impl Record {
     /// True for more NUL bytes than a value without quotes is likely to have.
     pub(crate) fn has_zeros(&self) -> bool {
         const ZEROS: &str = "\0\0\0\0\0\0\0\0";
-        let mut fields = (0..self.width()).map(|at| self.field(at));
-        self.text.as_bytes().contains(&0)
-            && fields.any(|(text, is_quoted)| !is_quoted && text.contains(ZEROS))
+        self.text.as_bytes().contains(&0) && self.bare().any(|text| text.contains(ZEROS))
     }
 
     /// True for the line below the header of a table in Markdown, or of a database's shell.
@@ -71,8 +69,7 @@ impl Record {
 
     /// True when a field without quotes around it contains one. A writer of CSV would enclose it.
     pub(super) fn has_bare_quote(&self) -> bool {
-        let mut fields = (0..self.width()).map(|at| self.field(at));
-        self.text.contains('"') && fields.any(|(text, is_quoted)| !is_quoted && text.contains('"'))
+        self.text.contains('"') && self.bare().any(|text| text.contains('"'))
     }
 
     pub(super) fn has_backslash(&self) -> bool {
@@ -89,6 +86,17 @@ impl Record {
 
     pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
         (0..self.width()).map(|at| self.field(at).0)
+    }
+
+    /// Returns the fields that had no quotes.
+    pub(super) fn bare(&self) -> impl Iterator<Item = &str> {
+        let fields = (0..self.width()).map(|at| self.field(at));
+        fields.filter(|(_, is_quoted)| !is_quoted).map(|(text, _)| text)
+    }
+
+    /// Returns the line in which the record ends.
+    pub(super) fn last_line(&self) -> u64 {
+        self.line + self.text.matches('\n').count() as u64
     }
 
     /// Returns the fields that are not blank.

@@ -119,10 +119,8 @@ impl<'a> Style<'a> {
 
     pub(super) fn blanks(&self) -> Blanks {
         let CsvFile { layout, options, first, .. } = self.file;
-        let names =
-            || (0..first.width()).map(|at| first.field(at)).filter(|(_, is_quoted)| !is_quoted);
         let has_padded_name = |is_padded: fn(&str) -> bool| {
-            layout.has_header && names().any(|(name, _)| is_padded(name) && !name.trim().is_empty())
+            layout.has_header && first.bare().any(|name| is_padded(name) && !name.trim().is_empty())
         };
         let follow_all = self.later_fields > 0 && self.after_blank == self.later_fields;
         let after_separators =

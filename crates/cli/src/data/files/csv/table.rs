@@ -5,7 +5,7 @@
 
 use std::io::BufRead;
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 
 use quire_base::text::Line;
 
@@ -141,8 +141,7 @@ impl CsvFile {
     /// Fails if the lines of `--skip-last` begin within `last`, the last row that was read.
     fn check_not_split(&self, last: &Record) -> Result<()> {
         // A line end that stands for an escape is no line of the file.
-        let line_ends: usize = last.texts().map(|text| text.matches('\n').count()).sum();
-        let further_lines = last.line + 1..=last.line + line_ends as u64;
+        let further_lines = last.line + 1..=last.last_line();
         if further_lines.contains(&self.end_line) && !self.options.escapes {
             bail!(
                 "--skip-last counts lines, and would split the row that begins in line {}: \
@@ -323,13 +322,12 @@ impl CsvFile {
 
     /// Fails if a repeated header has its names in another order.
     fn check_order_of_header(&self, record: &Record) -> Result<()> {
-        if !self.repeats_header(record) {
-            bail!(
-                "line {} repeats the header in another order: import each part by itself, or use \
-                 --all-rows if the line is data",
-                record.line
-            );
-        }
+        ensure!(
+            self.repeats_header(record),
+            "line {} repeats the header in another order: import each part by itself, or use \
+             --all-rows if the line is data",
+            record.line
+        );
         Ok(())
     }
 
@@ -337,8 +335,7 @@ impl CsvFile {
     /// from there to the end, if they may be notes.
     pub(super) fn wrong_width(&self, record: &Record, notes: Option<u64>) -> anyhow::Error {
         let options = &self.options;
-        let is_bare = |at: &usize| !record.field(*at).1;
-        let bare = || (0..record.width()).filter(is_bare).map(|at| record.field(at).0.trim());
+        let bare = || record.bare().map(str::trim);
         let has_single_quotes = options.quote.is_none()
             && bare().any(|text| text.starts_with('\'') && !text.ends_with('\''))
             && bare().any(|text| text.ends_with('\'') && !text.starts_with('\''));
@@ -377,10 +374,7 @@ impl CsvFile {
 
     /// Returns the number of lines from `record` to the end, if they may be notes.
     fn lines_of_notes(&self, record: &Record, rest: &mut Records<'_>) -> Option<u64> {
-        let last_line_of = |record: &Record| {
-            record.line + record.texts().map(|text| text.matches('\n').count() as u64).sum::<u64>()
-        };
-        let mut last = last_line_of(record);
+        let mut last = record.last_line();
         let mut next = Record::default();
         for _ in 0..NOTES_MAX {
             if rest.line() >= self.end_line || !rest.read(&mut next).ok()? {
@@ -393,7 +387,7 @@ impl CsvFile {
                 if next.width() >= self.width_min {
                     return None;
                 }
-                last = last_line_of(&next);
+                last = next.last_line();
             }
         }
         None
