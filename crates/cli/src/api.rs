@@ -11,7 +11,6 @@ mod cluster;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -21,6 +20,7 @@ use hyper::body::Body as _;
 use hyper::header::{AUTHORIZATION, HOST, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -154,9 +154,8 @@ impl Api {
         choice.name_in(&mut probe);
         let mut untried: Vec<&str> = self.addresses.iter().map(String::as_str).collect();
         untried.retain(|address| !choice.excludes(address));
-        if let Ok(last) = LAST_ANSWERED.lock() {
-            untried.sort_by_key(|address| *address != *last);
-        }
+        let last = LAST_ANSWERED.lock().clone();
+        untried.sort_by_key(|address| *address != last);
 
         let mut misses = Vec::new();
         while misses.is_empty() || Instant::now() < deadline {
@@ -186,9 +185,7 @@ impl Api {
             };
             match answer {
                 Ok(answer) => {
-                    if let Ok(mut last) = LAST_ANSWERED.lock() {
-                        address.clone_into(&mut last);
-                    }
+                    address.clone_into(&mut LAST_ANSWERED.lock());
                     return answer.into_body();
                 }
                 // Another member would make the change a second time.

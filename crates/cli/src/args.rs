@@ -3,7 +3,6 @@
 //! *Invariant*: an argument of this file has the same meaning in every command that uses it.
 
 use std::fmt::Display;
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Once;
 use std::time::Duration;
@@ -74,7 +73,7 @@ pub enum Policy {
 }
 
 /// Returns a flag's value as the user writes it.
-fn name_of(value: Option<impl ValueEnum>) -> Option<String> {
+pub(crate) fn name_of(value: Option<impl ValueEnum>) -> Option<String> {
     Some(value?.to_possible_value()?.get_name().to_owned())
 }
 
@@ -298,10 +297,7 @@ impl ServerArgs {
 fn name_choice(address: &str, source: impl Display) {
     static NAMED: Once = Once::new();
     if address != DEFAULT_SERVER {
-        NAMED.call_once(|| {
-            // A closed stderr must not stop the command.
-            let _ = writeln!(std::io::stderr(), "using the node at {address} (from {source})");
-        });
+        NAMED.call_once(|| note(format_args!("using the node at {address} (from {source})")));
     }
 }
 

@@ -40,10 +40,7 @@ pub(crate) async fn learn_name(address: &str) {
 
 /// Like [`learn_name`] for all addresses, but waits only for the quickest.
 pub(crate) async fn learn_any_name(addresses: &[String]) {
-    let mut lookups = FuturesUnordered::new();
-    for address in addresses {
-        lookups.push(learn_name(address));
-    }
+    let mut lookups: FuturesUnordered<_> = addresses.iter().map(|it| learn_name(it)).collect();
     lookups.next().await;
 }
 

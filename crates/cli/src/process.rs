@@ -56,9 +56,10 @@ pub(crate) fn plural(count: u64, noun: &str) -> String {
 
 /// Prints each item as one line of JSON.
 pub fn say_json(lines: impl IntoIterator<Item: serde::Serialize>) -> Result<()> {
-    Ok(lines
-        .into_iter()
-        .try_for_each(|line| serde_json::to_string(&line).map(|json| say(one_line(&json))))?)
+    for line in lines {
+        say(one_line(&serde_json::to_string(&line)?));
+    }
+    Ok(())
 }
 
 /// Returns a progress bar for work on more than 1 MiB. Only a terminal shows the bar, until the bar
@@ -110,7 +111,7 @@ type Interruption = Shared<BoxFuture<'static, &'static str>>;
 /// Set by [`remember_interruption`].
 static REMEMBERED: OnceLock<Interruption> = OnceLock::new();
 
-fn next_interruption() -> Result<Interruption> {
+pub(crate) fn next_interruption() -> Result<Interruption> {
     let mut terminate = crate::signals::listen(SignalKind::terminate())?;
     let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
     let first = async move {

@@ -4,11 +4,11 @@
 //! it has missed the vote.
 
 use std::collections::BTreeSet;
-use std::sync::Mutex;
 
 use anyhow::{Result, bail};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use hyper::header::HeaderValue;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
 use quire_client::wire::CLUSTER_HEADER;
@@ -49,7 +49,7 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Ch
     if voters.len() < 2 {
         return Ok(Choice::default());
     }
-    if let Ok(Some((given, choice))) = LAST.lock().as_deref()
+    if let Some((given, choice)) = &*LAST.lock()
         && given == addresses
     {
         return Ok(choice.clone());
@@ -78,15 +78,11 @@ pub(super) async fn choose(addresses: &[String], deadline: Instant) -> Result<Ch
         vote.cast(&address, cluster);
         choice.votes.extend(cluster.map(|cluster| (address, cluster)));
     };
-    if let Ok(mut last) = LAST.lock() {
-        *last = Some((addresses.to_vec(), choice.clone()));
-    }
+    *LAST.lock() = Some((addresses.to_vec(), choice.clone()));
     Ok(choice)
 }
 
 /// Makes the next request vote again: the cluster may have been recovered under a new id.
 pub(super) fn forget() {
-    if let Ok(mut last) = LAST.lock() {
-        *last = None;
-    }
+    *LAST.lock() = None;
 }

@@ -15,7 +15,6 @@ use clap::Args;
 use futures::future::join_all;
 use hyper::Method;
 use rustix::termios::{self, LocalModes, OptionalActions, Termios};
-use tokio::signal::unix::SignalKind;
 
 use crate::output::table::{Mode, Output};
 use quire_client::{Client, Options, Value};
@@ -25,7 +24,7 @@ use quire_events::projections::admin;
 use crate::api::Api;
 use crate::api::answers::{ClusterState, Databases, Member, SlowStatement, SlowStatements};
 use crate::args::{ServerArgs, parse_timeout};
-use crate::process::say;
+use crate::process::{next_interruption, say};
 
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
@@ -69,14 +68,12 @@ pub(crate) async fn run(args: &TopArgs) -> Result<()> {
         return show(args, false).await;
     }
     // Signals are caught, so that the terminal gets its settings back.
-    let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
-    let mut terminate = crate::signals::listen(SignalKind::terminate())?;
+    let interruption = next_interruption()?;
     let keyboard = Keyboard::take();
     tokio::select! {
         shown = show(args, true) => shown,
         true = wait_for_q(io::stdin()), if keyboard.is_some() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
-        _ = terminate.recv() => Ok(()),
+        _ = interruption => Ok(()),
     }
 }
 
@@ -136,7 +133,9 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         draw_members(&mut output, &members, &before, &now)?;
         draw_replays(&mut output, &before, &now)?;
         let columns = ["database", "projection", "lag", "failed"];
-        (!projections.is_empty()).then(|| output.table(&columns, &projections)).transpose()?;
+        if !projections.is_empty() {
+            output.table(&columns, &projections)?;
+        }
         draw_slow(&mut output, &now)?;
         drop(output);
         if is_live {

@@ -10,7 +10,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 
@@ -128,12 +128,11 @@ async fn warn_of_rows(database: &Local) -> Result<()> {
 }
 
 fn refuse_strays(strays: &[String]) -> Result<()> {
-    if !strays.is_empty() {
-        bail!(
-            "no node applies {strays:?}: an update is a file named NNNN_WORDS.sql; rename each, or \
-             move it out of the directory"
-        );
-    }
+    ensure!(
+        strays.is_empty(),
+        "no node applies {strays:?}: an update is a file named NNNN_WORDS.sql; rename each, or \
+         move it out of the directory"
+    );
     Ok(())
 }
 
@@ -143,7 +142,7 @@ async fn check(dir: &Path, data: &rehearsal::DataArgs, node: NodeRules) -> Resul
         bail!("no node reads {file:?}: the file of API extensions is named `{EXTENSIONS}`");
     }
     let module = Module::read(MODULE, dir)?;
-    let extensions = module.extensions()?;
+    let extensions = quire_schema::ApiExtensions::count(&module.extensions()?);
     if let Some(name) = data.name() {
         return rehearsal::run(dir, module, (data, &name), node).await;
     }
@@ -153,12 +152,11 @@ async fn check(dir: &Path, data: &rehearsal::DataArgs, node: NodeRules) -> Resul
     schema.ensure(&Local::in_memory_with(node.functions)?).await?;
     let own = standard_module()?.len();
     say(format_args!(
-        "{}: ok: {} updates on top of the node's own {own}, {} API extensions: level ({}, {})",
+        "{}: ok: {} updates on top of the node's own {own}, {extensions} API extensions: level \
+         ({}, {extensions})",
         dir.display(),
         schema.len() - own,
-        quire_schema::ApiExtensions::count(&extensions),
         schema.len(),
-        quire_schema::ApiExtensions::count(&extensions),
     ));
     // Builds that lack only these can run beside this one.
     let last = module.updates().iter().rev().take_while(|update| update.is_compatible());

@@ -55,9 +55,7 @@ fn candidates(line: &str, names: &[String]) -> (usize, Vec<String>) {
         return (line.len() - path.len(), paths(path));
     }
     let is_part = |c: char| c.is_alphanumeric() || c == '_' || c == '$';
-    let start = line.rfind(|c| !is_part(c)).map_or(0, |at| {
-        at + line.get(at..).and_then(|rest| rest.chars().next()).map_or(1, char::len_utf8)
-    });
+    let start = line.trim_end_matches(is_part).len();
     let dot = line.trim_start().starts_with('.') && !line.trim_start().contains(' ');
     let start = if dot { line.len() - line.trim_start().len() } else { start };
     let prefix = line.get(start..).unwrap_or_default();

@@ -405,7 +405,7 @@ impl Shell {
             );
             let found: Vec<String> =
                 self.session.query_as(&candidates, params![]).await.unwrap_or_default();
-            if found.iter().any(|definition| script::reads_counters(definition)) {
+            if found.iter().any(|definition| sql::counters::calls_any(definition)) {
                 return true;
             }
         }

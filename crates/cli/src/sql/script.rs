@@ -18,6 +18,7 @@ use std::path::Path;
 use anyhow::Context as _;
 
 use quire_base::sql::is_reserved;
+use quire_base::sql::lexer::is_any;
 use quire_base::text::{Line, is_invisible};
 use quire_client::sql::{self, Piece, Verb};
 
@@ -207,22 +208,16 @@ fn goes_together(statement: &str) -> bool {
     const FIRST: [&str; 7] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER"];
     let end = statement.find(|c: char| !c.is_ascii_alphabetic()).unwrap_or(statement.len());
     let first = statement.get(..end).unwrap_or_default();
-    FIRST.iter().any(|word| word.eq_ignore_ascii_case(first))
-        && !sql::may_yield_rows(statement)
-        && !reads_counters(statement)
-}
-
-/// A rollback does not set these counters back. So after a failed batch, a statement that runs
-/// again would get the values of the attempt that was undone.
-pub(super) fn reads_counters(statement: &str) -> bool {
-    sql::counters::calls_any(statement)
+    // A rollback does not reset `last_insert_rowid()` and `changes()`. So after a failed batch, a
+    // statement that runs again would get the values of the attempt that was undone.
+    is_any(first, &FIRST) && !sql::may_yield_rows(statement) && !sql::counters::calls_any(statement)
 }
 
 /// Returns true if a statement of a dump creates or fills one of the node's own tables.
 fn restores_reserved(statement: &str) -> bool {
     let words = statement.split([' ', '\n', '\r', '\t', '(']).filter(|word| !word.is_empty());
     let is = |word: &str, expected: &str| word.eq_ignore_ascii_case(expected);
-    let mut words = words.filter(|word| !["IF", "NOT", "EXISTS"].iter().any(|w| is(word, w)));
+    let mut words = words.filter(|word| !is_any(word, &["IF", "NOT", "EXISTS"]));
     let restores = match (words.next(), words.next()) {
         (Some(first), Some(second)) => {
             is(first, "CREATE") && is(second, "TABLE") || is(first, "INSERT") && is(second, "INTO")

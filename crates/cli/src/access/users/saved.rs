@@ -135,11 +135,6 @@ fn read(path: &Path, check: CheckAccounts) -> Result<Saved> {
     Ok(saved)
 }
 
-pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccounts) -> Result<()> {
-    let saved = read(path, check).with_context(|| path.display().to_string())?;
-    apply(api, saved, wish).await
-}
-
 /// Returns the databases on which an import of `saved` would add a token or a role.
 async fn databases_reached_by(api: &Api, client: &Client, saved: &Json) -> Result<Vec<String>> {
     let present: Accounts = api.get_as("/accounts").await?;
@@ -162,7 +157,8 @@ async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &Holders) -> R
     Ok(withheld)
 }
 
-async fn apply(api: &Api, saved: Saved, wish: Wish) -> Result<()> {
+pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccounts) -> Result<()> {
+    let saved = read(path, check).with_context(|| path.display().to_string())?;
     let Saved { mut accounts, schedules, recipients: keys, holders, .. } = saved;
     let with_schedules = wish.with_schedules;
     // Fails early for a caller that is no admin.

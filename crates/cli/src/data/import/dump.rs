@@ -355,9 +355,11 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
         }
         return Ok(());
     }
+
     if let Err(error) = execute(sqlite, text) {
+        let message = error.to_string();
         // `.schema` lists the tables that SQLite makes itself. Such a table needs no statement.
-        match error.to_string().strip_prefix("object name reserved for internal use: sqlite_") {
+        match message.strip_prefix("object name reserved for internal use: sqlite_") {
             Some(rest) if rest.starts_with("sequence") => return Ok(()),
             Some(rest) if rest.starts_with("stat") => {
                 return Ok(execute(sqlite, "ANALYZE sqlite_schema")?);
@@ -365,11 +367,10 @@ fn run(sqlite: &Connection, piece: Piece<'_>) -> Result<()> {
             _ => {}
         }
         // SQLite keeps its table of counters after the last table with AUTOINCREMENT is dropped.
-        let lacks_counters = error.to_string().starts_with("no such table: sqlite_sequence");
-        if lacks_counters && empties_counters(text) {
+        if message.starts_with("no such table: sqlite_sequence") && empties_counters(text) {
             return Ok(());
         }
-        if error.to_string().contains("already exists") && creates_shadow_table(sqlite, text) {
+        if message.contains("already exists") && creates_shadow_table(sqlite, text) {
             return Ok(());
         }
 

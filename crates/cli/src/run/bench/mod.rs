@@ -16,7 +16,6 @@ mod report;
 mod workload;
 
 use std::collections::BTreeSet;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +25,7 @@ use clap::{Args, ValueEnum as _};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use crate::args::LogArgs;
-use crate::process::{CommandError, block_on_detached, say};
+use crate::process::{CommandError, block_on_detached, note, say};
 use crate::run::local::{self, LocalCluster};
 use crate::run::ports;
 use crate::run::signals::StopSignals;
@@ -119,9 +118,7 @@ pub(crate) fn run(args: &BenchArgs, log: &LogArgs) -> Result<(), CommandError> {
     if args.check {
         let (lines, passed) = report::check(&outcomes);
         // The result of the check goes to stderr, because programs may parse stdout.
-        for line in &lines {
-            let _ = writeln!(std::io::stderr(), "{line}");
-        }
+        lines.iter().for_each(note);
         if !passed {
             return Err(anyhow::anyhow!("a result is below its minimum").into());
         }
@@ -227,7 +224,9 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
         file.add_tables(script)?;
         remote::add_tables(addresses, script).await?;
     }
-    let bar = progress(cases.len() * usize::from(args.rounds));
+
+    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} (about {eta} more)")?;
+    let bar = ProgressBar::new(cases.len() as u64 * u64::from(args.rounds)).with_style(style);
     let mut rounds = Measurements::default();
     for round in 1..=usize::from(args.rounds) {
         let mut done: Vec<Case> = Vec::new();
@@ -270,15 +269,6 @@ impl Measurements {
             outcomes.push(Measurement { case: *case, cluster, local, errors });
         }
         Ok((outcomes, Figures::medians(&self.disk).context("nothing was measured")?))
-    }
-}
-
-/// Returns a progress bar. The bar is hidden if stderr is not a terminal.
-fn progress(steps: usize) -> ProgressBar {
-    let bar = ProgressBar::new(steps as u64);
-    match ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} (about {eta} more)") {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
     }
 }
 

@@ -32,7 +32,7 @@ impl Measurement {
 
 #[derive(Default, Serialize)]
 struct ResultLine<'a> {
-    workload: &'a str,
+    workload: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     read: Option<&'a str>,
     clients: usize,
@@ -47,7 +47,7 @@ struct ResultLine<'a> {
 
 pub(crate) fn json(outcomes: &[Measurement], disk: Figures) -> anyhow::Result<Vec<String>> {
     let disk = ResultLine {
-        workload: "fdatasync",
+        workload: "fdatasync".to_owned(),
         clients: 1,
         rate_per_s: tenth(disk.rate_per_s),
         p50_us: tenth(disk.p50_us),
@@ -88,10 +88,7 @@ pub(crate) fn table(outcomes: &[Measurement], disk: Figures) -> String {
     ];
     let mut table = with_header(titles);
     for outcome in outcomes {
-        let workload = match outcome.case.level {
-            Some(level) => format!("{} ({})", outcome.case.workload.name(), level.name()),
-            None => outcome.case.workload.name().to_owned(),
-        };
+        let workload = outcome.case.label();
         let dash = || "-".to_owned();
         let cells = [
             outcome.case.clients.to_string(),
@@ -163,8 +160,7 @@ pub(crate) fn check(outcomes: &[Measurement]) -> (Vec<String>, bool) {
                 (both.map(|(o, ping)| o.cluster.rate_per_s / ping.cluster.rate_per_s), "ping")
             }
         };
-        let level = case.level.map(|level| format!(" ({})", level.name())).unwrap_or_default();
-        let what = format!("{}{level} at {} clients", case.workload.name(), case.clients);
+        let what = format!("{} at {} clients", case.label(), case.clients);
         let good = ratio.is_some_and(|ratio| ratio >= least);
         passed &= good;
         let verdict = if good { "ok" } else { "BELOW" };

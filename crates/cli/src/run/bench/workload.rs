@@ -74,22 +74,8 @@ pub(crate) enum Workload {
 }
 
 impl Workload {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Workload::Insert => "insert",
-            Workload::Txn100 => "txn100",
-            Workload::Batch100 => "batch100",
-            Workload::Select => "select",
-            Workload::Ping => "ping",
-            Workload::Transfer => "transfer",
-            Workload::TransferPause => "transfer-pause",
-            Workload::TransferHot => "transfer-hot",
-            Workload::Page => "page",
-            Workload::Tpcb => "tpcb",
-            Workload::TpcbPause => "tpcb-pause",
-            Workload::Readwrite => "readwrite",
-            Workload::ReadwritePause => "readwrite-pause",
-        }
+    pub(crate) fn name(self) -> String {
+        crate::args::name_of(Some(self)).unwrap_or_default()
     }
 
     /// Returns the script that makes its tables, if it does not use the table `bench`.
@@ -128,6 +114,16 @@ pub(crate) struct Case {
     /// Read level, for `select` and `page` only.
     pub level: Option<ReadLevel>,
     pub clients: usize,
+}
+
+impl Case {
+    /// Returns the workload with its read level, as in `select (lease)`.
+    pub(crate) fn label(self) -> String {
+        match self.level {
+            Some(level) => format!("{} ({})", self.workload.name(), level.name()),
+            None => self.workload.name(),
+        }
+    }
 }
 
 /// Generator of one client's random data. The seed is the client's number and the round's number.
