@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, anyhow, bail, ensure};
 use bytesize::ByteSize;
 use clap::{Args, Subcommand, ValueEnum};
-use futures::future::{FusedFuture as _, FutureExt as _};
+use futures::future::{FusedFuture as _, FutureExt as _, join_all, join3};
 use hyper::Method;
 use serde::{Deserialize as _, Serialize};
 
@@ -20,7 +20,7 @@ use crate::output::table::with_header;
 use quire_base::phrases::{NO_LEADER, TRANSFER_FAILED};
 use quire_client::wire::code;
 use quire_client::wire::response::UNKNOWN;
-use quire_client::{self, Client, DriverError, Options, Role};
+use quire_client::{Client, DriverError, NodeInfo, Options, Role};
 
 use crate::api::Api;
 use crate::api::answers::{ClearedLoss, ClusterState, ConfirmedCopy, Identity, Invitation};
@@ -179,11 +179,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             asked.show(&lines, table)?;
             report_faults(&lines, *strict)
         }
-        ClusterCommand::Name { asked, name } => {
-            let answer = super::name::run(&asked.api(), name.as_deref()).await?;
-            let text = super::name::describe(&Identity::deserialize(&answer)?);
-            asked.show(&[answer], |_| text)
-        }
+        ClusterCommand::Name { asked, name } => show_name(asked, name.as_deref()).await,
         ClusterCommand::Invite(asked) => {
             let answer: Invitation =
                 asked.api().call_as(Method::POST, "/invitations", serde_json::Value::Null).await?;
@@ -230,31 +226,7 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
             let id = named.find().await?.id;
             named.asked.change(async |client| client.remove(id).await).await
         }
-        ClusterCommand::Replace { named, new } => {
-            let old = named.find().await?;
-            let (old_votes, old) = (role_of(&old) == Some(Role::Voter), old.id);
-            let client = named.asked.client()?;
-            ensure!(
-                client.leader().await?.id != old,
-                "member {old} is the leader: hand leadership over first (quire cluster transfer)"
-            );
-            let new = match new {
-                Some(new) => {
-                    let new = find(&client, new).await?;
-                    ensure!(
-                        !old_votes || role_of(&new) != Some(Role::Voter),
-                        "member {} is a voter already: name a member without a vote",
-                        new.id
-                    );
-                    Some(new.id)
-                }
-                None => {
-                    named.asked.wait_for_spare(&client).await?;
-                    None
-                }
-            };
-            named.asked.change(async |client| client.replace(old, new).await).await
-        }
+        ClusterCommand::Replace { named, new } => replace(named, new.as_deref()).await,
         ClusterCommand::Assign { named, role } => assign(named, (*role).into()).await,
         ClusterCommand::Transfer { asked, member } => {
             let client = asked.client()?;
@@ -279,16 +251,61 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<()> {
     }
 }
 
-async fn locate(client: &Client, member: &quire_client::NodeInfo) -> Result<String> {
+/// Shows the cluster's name, after setting it if one is given.
+async fn show_name(asked: &RequestArgs, name: Option<&str>) -> Result<()> {
+    const PATH: &str = "/cluster/name";
+    let api = asked.api();
+    if let Some(name) = name {
+        api.call(Method::PUT, PATH, serde_json::json!({ "name": name })).await?;
+    }
+
+    // `--json` prints the node's whole answer.
+    let answer = api.get(PATH).await?;
+    let Identity { cluster, name, .. } = Identity::deserialize(&answer)?;
+    asked.show(&[answer], |_| match name {
+        Some(name) => format!("{name} (cluster {cluster})"),
+        None => format!("the cluster {cluster} has no name"),
+    })
+}
+
+async fn locate(client: &Client, member: &NodeInfo) -> Result<String> {
     ask::locate(client, member.id, &member.address.to_string()).await
 }
 
-fn role_of(member: &quire_client::NodeInfo) -> Option<Role> {
+fn role_of(member: &NodeInfo) -> Option<Role> {
     member.role.and_then(Role::from_code)
 }
 
-// The leader refuses with the words of dqlite, such as "server ID is not valid". So the next three
+fn is_voter(member: &NodeInfo) -> bool {
+    role_of(member) == Some(Role::Voter)
+}
+
+// The leader refuses with the words of dqlite, such as "server ID is not valid". So the next four
 // functions check first, and name the cause.
+
+async fn replace(named: &MemberArgs, new: Option<&str>) -> Result<()> {
+    let old = named.find().await?;
+    let client = named.asked.client()?;
+    ensure!(
+        client.leader().await?.id != old.id,
+        "member {} is the leader: hand leadership over first (quire cluster transfer)",
+        old.id
+    );
+
+    let new = if let Some(new) = new {
+        let new = find(&client, new).await?;
+        ensure!(
+            !is_voter(&old) || !is_voter(&new),
+            "member {} is a voter already: name a member without a vote",
+            new.id
+        );
+        Some(new.id)
+    } else {
+        named.asked.wait_for_spare(&client).await?;
+        None
+    };
+    named.asked.change(async |client| client.replace(old.id, new).await).await
+}
 
 async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
     let member = named.find().await?;
@@ -310,7 +327,7 @@ async fn transfer(client: &Client, name: &str) -> Result<()> {
     let id = member.id;
     ensure!(client.leader().await?.id != id, "member {id} is already the leader");
     ensure!(
-        role_of(&member) == Some(Role::Voter),
+        is_voter(&member),
         "member {id} has no vote, so it cannot lead: see `quire cluster assign`"
     );
 
@@ -326,7 +343,7 @@ async fn transfer(client: &Client, name: &str) -> Result<()> {
 
 async fn transfer_to_any(client: &Client) -> Result<()> {
     let members = client.cluster().await?;
-    let voters = members.iter().filter(|member| role_of(member) == Some(Role::Voter)).count();
+    let voters = members.iter().filter(|member| is_voter(member)).count();
     ensure!(voters > 1, "the leader is the only voter: see `quire cluster assign`");
     Ok(client.transfer(None).await?)
 }
@@ -382,8 +399,7 @@ impl RequestArgs {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
             let members = client.cluster().await?;
-            let voter = Role::Voter.code();
-            if members.iter().any(|member| member.role != Some(voter)) {
+            if !members.iter().all(is_voter) {
                 return Ok(());
             }
             let known: Vec<String> =
@@ -431,7 +447,7 @@ impl RequestArgs {
         };
         let (_, members) = ask::race(&servers, question).await.winner?;
         let asked = members.iter().map(|member| MemberLine::ask(client, member, false));
-        let mut lines = futures::future::join_all(asked).await;
+        let mut lines = join_all(asked).await;
 
         // Behind a forwarded port, a silent leader may only be out of this machine's reach.
         let leader = lines.iter().filter(|line| line.is_forwarded).find_map(|line| line.follows);
@@ -450,12 +466,8 @@ impl RequestArgs {
         let members = client.cluster().await?;
         let asked =
             members.iter().map(|member| MemberLine::ask(client, member, member.id == leader));
-        let (mut lines, gate, status) = futures::future::join3(
-            futures::future::join_all(asked),
-            schema::ask(client),
-            client.status(),
-        )
-        .await;
+        let (mut lines, gate, status) =
+            join3(join_all(asked), schema::ask(client), client.status()).await;
         // A failed status request is ignored, because a dqlite server does not support it.
         for known in status.map(|status| status.members).unwrap_or_default() {
             if let Some(line) = lines.iter_mut().find(|line| line.id == known.id) {
@@ -483,17 +495,15 @@ impl RequestArgs {
 }
 
 impl MemberArgs {
-    async fn find(&self) -> Result<quire_client::NodeInfo> {
+    async fn find(&self) -> Result<NodeInfo> {
         find(&self.asked.client()?, &self.member).await
     }
 }
 
-async fn find(client: &Client, name: &str) -> Result<quire_client::NodeInfo> {
+async fn find(client: &Client, name: &str) -> Result<NodeInfo> {
     let id: Option<u64> = name.parse().ok();
     let members = client.cluster().await?;
-    let named = |member: &quire_client::NodeInfo| {
-        id == Some(member.id) || member.address.to_string() == name
-    };
+    let named = |member: &NodeInfo| id == Some(member.id) || member.address.to_string() == name;
     let known: Vec<String> =
         members.iter().map(|member| format!("{} ({})", member.id, member.address)).collect();
     let known = known.join(", ");
@@ -538,7 +548,7 @@ struct MemberLine {
 }
 
 impl MemberLine {
-    fn new(member: &quire_client::NodeInfo) -> MemberLine {
+    fn new(member: &NodeInfo) -> MemberLine {
         let role = role_of(member);
         MemberLine {
             id: member.id,
@@ -548,7 +558,7 @@ impl MemberLine {
         }
     }
 
-    async fn ask(client: &Client, member: &quire_client::NodeInfo, leader: bool) -> MemberLine {
+    async fn ask(client: &Client, member: &NodeInfo, leader: bool) -> MemberLine {
         let mut line = MemberLine { leader, ..MemberLine::new(member) };
         // An error is ignored. `table` shows "does not answer" for such a member.
         if let Ok(address) = locate(client, member).await {

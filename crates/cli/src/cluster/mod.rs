@@ -3,7 +3,6 @@
 pub(super) mod digest;
 pub(super) mod health;
 pub mod members;
-mod name;
 mod roles;
 pub(super) mod sessions;
 pub(super) mod statements;
