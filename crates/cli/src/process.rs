@@ -7,6 +7,7 @@ use anyhow::Result;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use indicatif::{ProgressBar, ProgressStyle};
+use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::SignalKind;
 
 use crate::output::escape::{self, one_line};
@@ -84,11 +85,12 @@ pub(crate) fn block_on_detached<F: Future>(work: F) -> Result<F::Output, Command
     Ok(outcome)
 }
 
-fn runtime() -> Result<tokio::runtime::Runtime, CommandError> {
+fn runtime() -> Result<Runtime, CommandError> {
     // Tokio panics if it gets no worker, as at a container's limit of processes.
-    let mut builder = match can_start_threads(2) {
-        true => tokio::runtime::Builder::new_multi_thread(),
-        false => tokio::runtime::Builder::new_current_thread(),
+    let mut builder = if can_start_threads(2) {
+        Builder::new_multi_thread()
+    } else {
+        Builder::new_current_thread()
     };
     let built = builder.enable_all().build();
     built.map_err(|error| anyhow::anyhow!("cannot start threads: {error}").into())

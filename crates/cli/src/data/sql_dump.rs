@@ -204,9 +204,10 @@ impl Dump<'_> {
             for row in &batch {
                 let (mut target, mut values): (&str, &[Value]) = (table, row);
                 if has_rowid && let [Value::Integer(rowid), rest @ ..] = values {
-                    match *rowid == next_rowid && !self.selection.preserve_rowids {
-                        true => values = rest,
-                        false => target = &with_columns,
+                    if *rowid == next_rowid && !self.selection.preserve_rowids {
+                        values = rest;
+                    } else {
+                        target = &with_columns;
                     }
                     next_rowid = rowid.wrapping_add(1);
                 }

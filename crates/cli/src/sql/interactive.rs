@@ -107,11 +107,10 @@ impl Shell {
     /// Returns the mark that the prompt shows: `*` in a transaction. The mark is `!` if the server
     /// has ended the transaction, and the user must still enter ROLLBACK.
     fn mark(&self) -> &'static str {
-        match self.session.in_transaction() {
-            true if self.session.is_lost() => "!",
-            true => "*",
-            false => "",
+        if !self.session.in_transaction() {
+            return "";
         }
+        if self.session.is_lost() { "!" } else { "*" }
     }
 
     /// Reads table and column names for completion. After an error the old names stay.

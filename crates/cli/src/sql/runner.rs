@@ -287,10 +287,10 @@ impl Shell {
             }
             result => result,
         };
-        match is_last {
-            true => result.and(self.end_redirect().map_err(|error| ScriptEnd::at(line, &error))),
-            false => result,
+        if !is_last {
+            return result;
         }
+        result.and(self.end_redirect().map_err(|error| ScriptEnd::at(line, &error)))
     }
 
     async fn step(&mut self, step: &Step<'_>, rest: &Script<'_>) -> Result<(), ScriptEnd> {

@@ -162,9 +162,10 @@ impl<'a> Script<'a> {
             rest = sql::skip_blank(after);
         }
         // The splitter would read a dot command up to the next semicolon, which may be far away.
-        let (text, complete) = match rest.starts_with('.') {
-            true => (rest.split(['\r', '\n']).next()?.trim_end_matches(is_space), true),
-            false => sql::pieces(rest).next().map(|piece| (piece.text, piece.complete))?,
+        let (text, complete) = if rest.starts_with('.') {
+            (rest.split(['\r', '\n']).next()?.trim_end_matches(is_space), true)
+        } else {
+            sql::pieces(rest).next().map(|piece| (piece.text, piece.complete))?
         };
         let start = self.text.len() - rest.len();
         self.line.pass(&self.text.as_bytes()[self.at..start]);
