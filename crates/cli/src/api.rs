@@ -36,8 +36,9 @@ const OWN_STATE: [&str; 4] = ["/cluster", "/metrics", "/slow", "/version"];
 /// Probe that each running member answers at once.
 const PROBE_OF_MEMBER: &str = "/livez";
 
-/// Probe that a follower passes on. It passes over a member that is cut off or removed, and waits
-/// for the successor of a frozen leader, at which the outcome of a change would be unknown.
+/// Probe that a follower forwards to the leader. So it fails on a member that is cut off or
+/// removed. It also waits until a frozen leader is replaced: a change sent to that leader would
+/// have an unknown outcome.
 const PROBE_OF_LEADER: &str = "/cluster?leader";
 
 /// Route that a secure node refuses with 403 if it comes in plain text from another machine.
@@ -80,12 +81,13 @@ enum Miss {
     Lost(String),
 }
 
-/// The error of a request that no member has answered, as during an election. It has changed nothing.
+/// The error of a request that no member has answered, as during an election. It has changed
+/// nothing.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct Unanswered(String);
 
-/// The error of a request that a member has answered with one.
+/// The error with which a member has answered a request.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Refused {
@@ -94,7 +96,8 @@ pub(crate) struct Refused {
 }
 
 /// Returns `None` for a request that the cluster has refused, as for lack of a role. Any other
-/// error stays one: a check must not pass because an election was under way, or a member has failed.
+/// error stays one: a check must not pass because an election was under way, or a member has
+/// failed.
 pub(crate) fn unless_refused<T>(answer: Result<T>) -> Result<Option<T>> {
     let is_refusal = |refused: &Refused| refused.status.is_client_error();
     match answer {
@@ -147,6 +150,7 @@ impl Api {
         let mut probe = build(Method::GET, probe_path, String::new())?;
         let ping = anonymous(PROBE_OF_MEMBER);
 
+        // Only members of the cluster that most of the addresses belong to are tried.
         ask::learn_any_name(&self.addresses).await;
         let deadline = Instant::now() + self.timeout;
         let choice = cluster::choose(&self.addresses, deadline).await?;
@@ -160,7 +164,7 @@ impl Api {
         let mut misses = Vec::new();
         while misses.is_empty() || Instant::now() < deadline {
             let chosen = match untried[..] {
-                // The GET itself shows whether the last member answers.
+                // With one member left, the GET serves as its own probe.
                 [only] if is_read => Some(only),
                 _ => choose(&mut untried, &probe, deadline, &mut misses).await,
             };
@@ -170,7 +174,8 @@ impl Api {
             let given_up = async {
                 loop {
                     frozen(address, &ping).await;
-                    // A change cannot be repeated, so it waits unless the others serve without it.
+                    // A read can go to another member at once. A change cannot be repeated, so it
+                    // keeps waiting for a frozen member until the others serve without that member.
                     let ask_other = |other| exchange(other, &probe, deadline);
                     if is_read || ask::race(&untried, ask_other).await.winner.is_some() {
                         break;
@@ -316,6 +321,7 @@ fn describe(misses: &[Miss]) -> Unanswered {
 }
 
 impl Answer {
+    /// Turns a 503, or the server error of a proxy, into a [`Miss`].
     fn unless_missed(self, address: &str, method: &Method) -> Result<Answer, Miss> {
         // A proxy also sends 503 if the node has died after the change.
         let is_unexplained = self.status.is_server_error() && !self.has_code;

@@ -2,6 +2,7 @@
 //!
 //! Each request goes to the given node only, even if that node is not the leader. So the functions
 //! also work while a cluster has no leader, as in a health check or during the cluster's start.
+//! They fail if the node does not answer in time, or does not use this protocol.
 //!
 //! *Invariant*: a call waits at most the given time for a node's answer. That time begins when
 //! the node's name is resolved.
@@ -18,7 +19,8 @@ use quire_client::{Client, DriverError, MemoryStore, Options};
 /// A member that does not answer a light request within this time counts as frozen.
 pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Time limit of a name's first lookup. Each silent name server costs 5 s, and there may be two.
+/// Time limit of a name's first lookup. Each unresponsive name server costs 5 s, and there may be
+/// two.
 const LOOKUP_MAX: Duration = Duration::from_secs(12);
 
 /// Time for which [`race`] waits for one address, before it also asks the next.
@@ -45,10 +47,6 @@ pub(crate) async fn learn_any_name(addresses: &[String]) {
 }
 
 /// Returns the leader that the node at `address` knows, if any.
-///
-/// # Errors
-///
-/// The node does not answer in time, or does not use this protocol.
 pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMember>, DriverError> {
     learn_name(address).await;
     let leader = client(address, within, within)?.leader().await?;
@@ -57,20 +55,12 @@ pub async fn leader(address: &str, within: Duration) -> Result<Option<ListedMemb
 }
 
 /// Returns the status of the node at `address`, with its leader and members.
-///
-/// # Errors
-///
-/// The node does not answer in time, or does not use this protocol.
 pub async fn status(address: &str, within: Duration) -> Result<Status, DriverError> {
     learn_name(address).await;
     client(address, within, within)?.status().await
 }
 
 /// Returns the members that the node at `address` knows.
-///
-/// # Errors
-///
-/// The node does not answer in time, or does not use this protocol.
 pub async fn members(address: &str, within: Duration) -> Result<Vec<ListedMember>, DriverError> {
     learn_name(address).await;
     let nodes = client(address, within, within)?.cluster().await?;
@@ -90,8 +80,8 @@ pub(crate) async fn check_answers(address: &str) -> anyhow::Result<()> {
     }
 }
 
-/// Returns the address at which a member of `client`'s cluster answers soon. Its listed one may lead
-/// nowhere from this machine, or into another cluster.
+/// Returns the address at which a member of `client`'s cluster answers soon. From this machine, the
+/// address in the member list may lead nowhere, or into another cluster.
 pub(crate) async fn locate(client: &Client, id: u64, listed: &str) -> anyhow::Result<String> {
     learn_name(listed).await;
     let located = client.locate(id, listed).await;
@@ -139,7 +129,7 @@ pub(super) fn client(address: &str, dial: Duration, call: Duration) -> Result<Cl
         connections_max: 1,
         ..Options::default()
     };
-    // Unlike `new`, `at` takes the names that a host of the library gives to its members.
+    // Unlike `new`, `at` accepts the addresses that a host program of libdqlite gives its members.
     let no_servers = Arc::new(MemoryStore::default());
     Client::with_store(no_servers, super::credentials::apply(options)).at(address)
 }

@@ -87,7 +87,8 @@ pub enum Command {
     /// Choose who may keep embedded replicas of a database
     Replicas(AdminArgs<replicas::ReplicasCommand>),
 
-    /// Run an unchanged SQLite program on one machine at a time, and keep its commits in the cluster
+    /// Run an unchanged SQLite program on one machine at a time, and keep its commits in the
+    /// cluster
     Run(supervisor::RunArgs),
     /// Give a database to such a program, show where it runs, or move it
     Supervised(AdminArgs<supervised::SupervisedCommand>),

@@ -28,7 +28,7 @@ impl Spool {
         Ok(Spool { path, _directory: directory })
     }
 
-    /// Returns the place for a file that the caller writes, and then sends.
+    /// Returns a spool at whose `path` the caller writes a file, and which it then sends.
     pub(crate) fn for_output() -> Result<Spool> {
         ensure!(
             !io::stdout().is_terminal(),

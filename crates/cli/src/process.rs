@@ -1,4 +1,5 @@
-//! Helpers for all commands: the error type, printing, progress bars, Ctrl-C, and the Tokio runtime.
+//! Helpers for all commands: the error type, printing, progress bars, Ctrl-C, and the Tokio
+//! runtime.
 
 use std::io::Write;
 use std::sync::OnceLock;

@@ -1,11 +1,12 @@
 //! The output barrier: decides when the program's paused calls go on.
 //!
-//! - Output goes on at once if all files are synced. Otherwise it waits for a sync that begins later.
-//! - `ftruncate` ends a complete checkpoint, after which SQLite may overwrite its WAL. It waits only
-//!   for a capture. If it waited for the cluster, other writers would let the WAL grow without end.
+//! - Output goes on at once if all files are synced. Otherwise it waits for a later sync.
+//! - `ftruncate` ends a complete checkpoint, after which SQLite may overwrite its WAL. It waits
+//!   only for a capture. If it waited for the cluster, other writers would let the WAL grow without
+//!   end.
 //!
-//! Each kind has a thread, and each listener has one that never waits for them. The queues hold at
-//! most one call for each thread of the program.
+//! Each of the two kinds of calls has a thread. Each listener has another one, which never waits
+//! for those two. The queues hold at most one call for each thread of the program.
 //!
 //! *Invariant*: output goes on only while the lease lasts.
 

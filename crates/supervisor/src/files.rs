@@ -27,7 +27,8 @@ use crate::Say;
 /// SQLite applies these to whichever database has their name.
 const SIDE_FILES: [&str; 3] = ["-wal", "-journal", "-shm"];
 
-/// SQLite refuses this. Without any file, it would make a new database, whose rows nobody keeps.
+/// The text that stands in for the database while the supervisor waits. SQLite refuses to open it.
+/// Without any file, SQLite would create a new database, whose rows nobody keeps.
 const NOTE: &str = "This machine waits under `quire run`. The cluster has this database.\n";
 
 const LINKS_MAX: usize = 40;
@@ -56,11 +57,11 @@ pub(crate) fn resolve(path: &Path) -> io::Result<PathBuf> {
 /// What a supervisor has left at `FILE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// No database. One that is there is the user's.
+    /// No database. If one is there anyway, the user has put it there.
     Waiting,
     /// A file that may have commits which were never acknowledged.
     Running {
-        /// That of its [`Revision`].
+        /// The `history` of its [`Revision`], which names a version with its digest.
         history: u64,
         /// Names the socket for joined commands.
         socket: u64,
@@ -169,20 +170,22 @@ impl Files {
         Ok(())
     }
 
-    /// Puts the note in the place of the file. The standby's copy had the revision `seeded` at first,
-    /// and has that of the cluster `now`. Fails if the file may have rows that the user wants.
+    /// Replaces the file by [`NOTE`]. The standby's copy began at the revision `seeded`, and is at
+    /// the cluster's revision `now`. Fails if the file may have rows that the user wants.
     pub(crate) fn clear(
         &self,
         database: &str,
         seeded: Option<Revision>,
         now: Revision,
     ) -> Result<()> {
-        // Another history follows a restore. But an empty database is not the one that had this file.
+        // A restore gives the database another history, and its rows then replace the file's. But
+        // an empty database with another history is not the one that this file belonged to.
         let is_known = |history| history == now.history || now.version > 0;
         match State::of(&self.path)? {
             _ if !self.has_database() => {}
             State::Running { history, .. } if is_known(history) => {}
             State::Ended(left) if seeded == Some(left) && is_known(left.history) => {
+                // The cluster has had exactly these pages, so the file need not be kept.
                 if left.history == now.history && left.version <= now.version {
                     fs::remove_file(&self.path)?;
                 }

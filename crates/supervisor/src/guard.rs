@@ -1,5 +1,5 @@
-//! The guard against what nobody has thought of: compares all pages of one snapshot with what was
-//! captured up to that snapshot. It finds each byte that has reached the file without its WAL.
+//! The last line of defence: compares all pages of one snapshot with what was captured up to that
+//! snapshot. It finds each byte that has reached the file without its WAL.
 //!
 //! *Invariant*: output does not wait while the pages are read.
 
@@ -13,7 +13,8 @@ use crate::barrier::Barrier;
 
 const PAUSE_MIN: Duration = Duration::from_secs(30);
 
-/// A pause lasts this many times as long as the comparison, during which the WAL cannot begin again.
+/// A pause lasts this many times as long as the comparison, during which the WAL cannot begin
+/// again.
 const PAUSE_FACTOR: u32 = 200;
 
 /// Fails if a file differs.

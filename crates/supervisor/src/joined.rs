@@ -1,6 +1,7 @@
-//! Commands that *join* a running supervisor, such as a worker or a console. Each has a filter of its
-//! own, and hands its listener to the supervisor through a socket. That has an abstract name, because
-//! a socket among the program's files would break its own backups.
+//! Commands that *join* a running supervisor, such as a worker or a console. Each has a seccomp
+//! filter of its own, and hands its listener to the supervisor through a Unix socket. The socket
+//! has an abstract name, because a socket among the program's files would break the program's own
+//! backups.
 //!
 //! The supervisor answers with one byte. It shuts its side down to ask the command to end.
 //!
@@ -43,7 +44,8 @@ fn address(socket: u64) -> String {
     format!("\0quire-run-{socket:016x}")
 }
 
-/// Anybody can reach an abstract socket. So the other side must be this user, root, or own the file.
+/// Anybody can reach an abstract socket. So the other side must be this user, root, or own the
+/// file.
 fn check_peer(stream: &UnixStream, file: &Path) -> io::Result<()> {
     let trusted = [rustix::process::geteuid().as_raw(), 0, file.metadata()?.uid()];
     let is_trusted = trusted.contains(&stream.peer_cred()?.uid());
@@ -70,7 +72,7 @@ impl JoinedCommands {
     /// Asks all commands to end, and waits a moment for that.
     pub(crate) async fn end(&self) {
         self.must_end.send_replace(true);
-        // One that goes on has no output after the end of the lease.
+        // A command that keeps running can send no output after the end of the lease.
         let _ = timeout(2 * GRACE, self.room.acquire_many(COMMANDS_MAX)).await;
     }
 }
@@ -175,7 +177,7 @@ pub async fn join(file: &Path, command: &[OsString], mut signals: Signals, say: 
         () = signals.asked_to_end() => return Err(Stopped("the command was not run".into()).into()),
         stream = wait_for_supervisor(&file, &listener, say) => stream?,
     };
-    // Without this copy, all output fails once the supervisor has ended.
+    // Only the supervisor may hold the listener, so that all output fails once it has ended.
     drop(listener);
 
     let child = filtered.spawn(command).await?;

@@ -1,7 +1,8 @@
 //! The seccomp filter that pauses a program's output, and the calls that let it go on. See
 //! `seccomp_unotify(2)`.
 //!
-//! *Invariant*: a paused call has had no effect. Once its listener is closed, it fails with `ENOSYS`.
+//! *Invariant*: a paused call has had no effect. Once its listener is closed, it fails with
+//! `ENOSYS`.
 
 #![allow(unsafe_code, reason = "no library that needs no C compiler wraps user notification")]
 
@@ -58,11 +59,12 @@ pub(crate) fn install_filter() -> io::Result<Listener> {
     // A handler of a signal writes to a pipe, so it must run on another thread.
     SigSet::all().thread_block()?;
 
-    // A ring would send without any call. Programs fall back to the usual calls.
+    // io_uring would send without a system call to pause. Programs fall back to the usual calls.
     let no_rings = compile(&[libc::SYS_io_uring_setup], SeccompAction::Errno(libc::ENOSYS as u32))?;
     seccompiler::apply_filter(&no_rings).map_err(io::Error::other)?;
 
-    // The compiler has no action for user notification, so another one holds its place.
+    // seccompiler has no action for user notification. So the filter is compiled with `Trace`,
+    // which is then replaced.
     let paused = [&OUTPUT[..], &[libc::SYS_ftruncate]].concat();
     let mut filter = compile(&paused, SeccompAction::Trace(0))?;
     for step in filter.iter_mut().filter(|step| step.k == libc::SECCOMP_RET_TRACE) {
@@ -85,7 +87,8 @@ pub(crate) fn install_filter() -> io::Result<Listener> {
     // Before Linux 5.19, any signal can interrupt a paused call.
     let listener = install(libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV).or_else(|_| install(0))?;
 
-    // SAFETY: this request takes a number, and no memory. An older kernel refuses it, and is slower.
+    // SAFETY: this request takes a number, and no memory. An older kernel refuses it, and is
+    // slower.
     unsafe { libc::ioctl(listener.as_raw_fd(), libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, SYNC_WAKE_UP) };
     Ok(Listener(listener))
 }

@@ -78,7 +78,7 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// Keeps the lease that was asked for at `asked`, and granted with `taken`.
+    /// Starts to renew the lease that was asked for at `asked`, and granted with `taken`.
     pub(crate) fn keep(supervisor: &Supervisor, asked: Duration, taken: &Supervised) -> Arc<Lease> {
         let lease = Arc::new(Lease {
             until_ms: AtomicU64::new(end_ms(asked)),

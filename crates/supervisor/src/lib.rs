@@ -1,6 +1,6 @@
 //! The supervisor of `quire run`: an unchanged program uses an ordinary SQLite file, and a cluster
-//! keeps that file's pages. If the machine dies, the program starts on another one. This crate is no
-//! API for other programs.
+//! keeps that file's pages. If the machine dies, the program starts on another one. This crate is
+//! no API for other programs.
 //!
 //! *Invariant*: no byte that the program sends leaves the machine before a quorum has all its
 //! earlier commits.

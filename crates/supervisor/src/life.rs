@@ -32,7 +32,7 @@ use crate::{Say, Settings, Signals, Stopped, guard};
 /// Time that the program has to end at a handover.
 const HANDOVER_GRACE: Duration = Duration::from_secs(10);
 
-/// As a shell has it.
+/// The exit code of a shell for a command that cannot be started.
 const EXIT_NOT_STARTED: u8 = 127;
 
 struct Primary {
@@ -142,6 +142,7 @@ impl Primary {
         if let End::Exited(0) = end {
             unopened.warn(self.say);
         }
+
         let end_program = async {
             if let End::HandedOver | End::Mistaken(_) = end {
                 program.end(&mut self.signals, HANDOVER_GRACE).await?;
@@ -182,7 +183,7 @@ impl Primary {
         code
     }
 
-    /// Returns the alert.
+    /// Moves a file in which the guard has found a difference to `FILE-differs`. Returns the alert.
     fn keep_differing(&self, files: &Files) -> Result<String> {
         let kept = files.set_aside("-differs")?.unwrap_or_default();
         Ok(format!(

@@ -22,7 +22,7 @@ const PASSED_ON: [Signal; 6] =
 type Job = Box<dyn FnOnce() + Send>;
 
 /// The one thread of this process that is under the filter. Its own output would be paused, so it
-/// only uses channels that make none.
+/// only uses channels that need no `write` to wake their receiver.
 pub(crate) struct FilteredThread(mpsc::Sender<Job>);
 
 impl FilteredThread {

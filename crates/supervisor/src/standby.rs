@@ -20,7 +20,7 @@ use crate::lease::{self, Supervisor, is_final};
 const ASK_EVERY: Duration = Duration::from_millis(200);
 const COPY_EVERY: Duration = Duration::from_secs(1);
 
-/// Longest silence during the download of a copy.
+/// Longest time without data during the download of a copy.
 const COPY_TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(crate) struct Standby<'a> {
@@ -68,7 +68,8 @@ impl<'a> Standby<'a> {
         Ok(Taken { asked, answer, copies })
     }
 
-    /// A renewal is always refused here, and the refusal shows a wrong name, role or setting.
+    /// Checks the database's name, the user's role and the setting `supervised`. It asks to renew a
+    /// lease that it does not have: the cluster answers `FENCED` only if all three are right.
     async fn check_supervised(&mut self) -> Result<()> {
         loop {
             match self.supervisor.ask(SupervisorAction::Renew).await {

@@ -30,7 +30,7 @@ pub(crate) struct Installed {
     pub name: DatabaseName,
     pub path: PathBuf,
     pub committed: Committed,
-    /// That of its [`Revision`].
+    /// The `history` of its [`Revision`], which names a version with its digest.
     pub history: u64,
     pub hashes: Hashes,
 }
@@ -99,7 +99,8 @@ impl SyncedFile {
 
     fn take_batch(&self) -> Result<Batch> {
         let batch = self.capture.lock().take_batch(&self.file)?;
-        // Its commits may then build on pages that the cluster has never had.
+        // After a change from outside, the file's commits may build on pages that the cluster
+        // lacks.
         if self.file.was_modified_from_outside()? {
             self.compare()?;
         }

@@ -20,8 +20,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(250);
 const LOOKS: u32 = 120;
 
 pub(crate) struct Unopened {
-    /// Each file, with a watch on its index. SQLite opens that once in each process, and this process
-    /// has done so before.
+    /// Each file, with a watch on its index. SQLite opens that once in each process, and this
+    /// process has done so before.
     watched: Vec<(PathBuf, OwnedFd)>,
     named: Vec<PathBuf>,
 }

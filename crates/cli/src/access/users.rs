@@ -194,7 +194,7 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
     Ok(())
 }
 
-/// `action` is the route's option that says whether the user must exist.
+/// `action` is `add` or `change`, by which the route knows whether the user must exist already.
 async fn save(api: &Api, args: &UserArgs, action: &str) -> Result<()> {
     let UserArgs { name, role, password_file, remove_password } = args;
     let password = password_file.as_deref().map(read_password).transpose()?;

@@ -1,4 +1,4 @@
-//! Chooses the cluster that several addresses mean, by the [`Vote`] of the driver.
+//! Chooses a cluster when the user's addresses lead to several, by the [`Vote`] of the driver.
 //!
 //! *Invariant*: each later request names that cluster, so a node of another one refuses it even if
 //! it has missed the vote.

@@ -209,6 +209,7 @@ async fn compare(
         tokio::time::sleep(PAUSE).await;
         answers = ask(client, members, leader, database, false).await?;
     }
+
     let mut history = History::default();
     if args.deep {
         // With --deep each member reads all its pages and reports damage, which works at any
@@ -222,6 +223,7 @@ async fn compare(
         }
         deadline = Instant::now() + args.timeout;
     }
+
     loop {
         answers = ask(client, members, leader, database, false).await?;
         match history.judge(&answers) {

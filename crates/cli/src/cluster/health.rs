@@ -30,7 +30,8 @@ pub struct HealthArgs {
     /// Check only that the process answers, even without a leader (for liveness probes)
     #[arg(long)]
     live: bool,
-    /// Check that the next member may be restarted; passes also while the schema gate waits for others
+    /// Check that the next member may be restarted; passes also while the schema gate waits for
+    /// others
     #[arg(long, conflicts_with = "live")]
     rollout: bool,
     /// Fail for warnings too, such as a failing backup (for monitoring, not for probes)
@@ -49,6 +50,7 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
         };
         join(check_one(address, args), state)
     });
+
     let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
     let mut clusters = BTreeSet::new();
     for (address, (answer, state)) in addresses.iter().zip(join_all(answers).await) {
@@ -75,6 +77,7 @@ pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
             say(format_args!("{address}: warning: {warning}"));
         }
     }
+
     // An error is printed as one line, and each node needs its own.
     if let Some(last) = troubles.pop() {
         for trouble in troubles {
@@ -101,8 +104,9 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
     if args.rollout {
         api::probe(address, "/readyz?rollout", within).await?;
     }
+
     let status = ask::status(address, within).await?;
-    // The second may be the cause of the first.
+    // `why` says why the node cannot serve, and `wrong` what is unhealthy, which may be the cause.
     let mut troubles = vec![status.why.to_string(), status.wrong.to_string()];
     troubles.retain(|trouble| !trouble.is_empty());
     ensure!(args.rollout || troubles.is_empty(), "{address}: {}", troubles.join("; "));
@@ -114,7 +118,8 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
     Ok(format!("ok, the leader is {} (node {})", leader.address, leader.id))
 }
 
-/// Returns the cluster and the warnings of one node. Fails for a node without HTTP, as in libdqlite.
+/// Returns the cluster and the warnings of one node. Fails for a node without HTTP, as in
+/// libdqlite.
 async fn state(address: &str, args: &HealthArgs) -> anyhow::Result<(Option<String>, Vec<String>)> {
     let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
     let cluster: ClusterState = api.get_as("/cluster").await?;

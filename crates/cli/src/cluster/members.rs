@@ -312,7 +312,7 @@ async fn assign(named: &MemberArgs, role: Role) -> Result<()> {
     ensure!(role_of(&member) != Some(role), "member {} is a {role} already", member.id);
     named.asked.change(async |client| client.assign(member.id, role).await).await?;
 
-    // The change is made, so a failed look at its future is no failure.
+    // The change is made, so the command succeeds even if this check for a warning fails.
     let api = Api { timeout: ANSWER_MAX, ..named.asked.api() };
     if let Ok(cluster) = api.get_as::<ClusterState>("/cluster?leader").await
         && let Some(why) = super::roles::why_not_lasting(&cluster, role)
@@ -394,7 +394,8 @@ impl RequestArgs {
     }
 
     /// Waits until the cluster has a member without a vote, and tells the user how to start one.
-    /// That may be the member to replace: the leader gives a dead one's vote to a new one by itself.
+    /// That may be the member to replace: the leader gives a dead one's vote to a new one by
+    /// itself.
     async fn wait_for_spare(&self, client: &Client) -> Result<()> {
         let (deadline, mut said) = (Instant::now() + self.timeout, false);
         loop {
@@ -449,7 +450,7 @@ impl RequestArgs {
         let asked = members.iter().map(|member| MemberLine::ask(client, member, false));
         let mut lines = join_all(asked).await;
 
-        // Behind a forwarded port, a silent leader may only be out of this machine's reach.
+        // Behind a forwarded port, a leader that does not answer may only be unreachable from here.
         let leader = lines.iter().filter(|line| line.is_forwarded).find_map(|line| line.follows);
         for line in &mut lines {
             line.leader = !line.answers && Some(line.id) == leader;
@@ -593,6 +594,7 @@ fn table(lines: &[MemberLine]) -> String {
     if gate {
         header.insert(7, "status");
     }
+
     let mut table = with_header(header);
     let number = |number: Option<u64>| number.map_or_else(String::new, |n| n.to_string());
     for line in lines {
@@ -617,6 +619,7 @@ fn table(lines: &[MemberLine]) -> String {
         }
         table.add_row(row);
     }
+
     let mut text = table.to_string();
     for line in lines {
         text.extend(line.trouble.as_ref().map(|why| format!("\nMember {}: {why}.", line.id)));

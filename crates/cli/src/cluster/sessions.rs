@@ -121,6 +121,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
             bail!("no member has the id or address {node}");
         }
     }
+
     let asked = members.iter().map(async |member| {
         ask::learn_name(&member.address).await;
         let reply = async {
@@ -148,6 +149,7 @@ async fn list(args: &SessionsArgs) -> Result<()> {
     if answers == 0 {
         bail!("no member lists its sessions");
     }
+
     found.sort_by_key(|(_, session)| session.order());
     let lines: Vec<SessionLine> =
         found.iter().map(|(member, reply)| SessionLine::new(*member, reply)).collect();

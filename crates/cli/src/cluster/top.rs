@@ -3,7 +3,8 @@
 //! It shows what each member's `/cluster`, `/metrics` and `/slow` say. A rate is the difference
 //! between two samples.
 //!
-//! *Invariant*: it only reads. A member that does not answer delays a sample by one timeout at most.
+//! *Invariant*: it only reads. A member that does not answer delays a sample by one timeout at
+//! most.
 
 use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Read, Write as _};
@@ -127,6 +128,7 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
         }
         let (now, projections) =
             tokio::join!(sample_all(&client, &members), projections(&api, &client));
+
         let mut picture = Vec::new();
         let mut output = Output::new(&mut picture, Mode::Table);
         output.width = width();
@@ -152,7 +154,8 @@ async fn show(args: &TopArgs, is_live: bool) -> Result<()> {
     }
 }
 
-/// Returns the columns of the terminal. `watch` names them in `COLUMNS`, and a serial line has 80.
+/// Returns the width of the terminal. The program `watch` puts it into `COLUMNS`. A serial line
+/// reports a width of 0, and gets 80.
 fn width() -> Option<u16> {
     let told = termios::tcgetwinsize(io::stdout()).ok().map(|size| size.ws_col);
     let named = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());

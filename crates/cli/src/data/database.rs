@@ -1,4 +1,5 @@
-//! `quire database`: lists, creates, copies, renames and drops databases. The shell has the same commands.
+//! `quire database`: lists, creates, copies, renames and drops databases. The shell has the same
+//! commands.
 //!
 //! *Invariant*: a change succeeds only after the leader has committed it.
 
@@ -147,6 +148,7 @@ pub async fn execute(
         }
     };
     done.map_err(explain)?;
+
     // The change is made, so a closed output is no failure.
     let _ = output.line(&said);
     if let DatabaseCommand::Rename { name, to } = command {
@@ -160,8 +162,8 @@ pub async fn execute(
     Ok(())
 }
 
-/// After a drop or a replacement. The leader allows those while it cannot see the archive's files,
-/// because they are usually only out of reach.
+/// Warns after a drop or a replacement if the database's archive fails. The leader allows those
+/// changes while it cannot see the archive's files, because they are usually only out of reach.
 pub(super) async fn warn_of_failing_archive(client: &Client, name: &str) {
     let listed = archives_of(client, name).await.map(|it| it.archives).unwrap_or_default();
     if let Some(error) = listed.into_iter().filter(|it| it.database == name).find_map(|it| it.error)
@@ -177,8 +179,9 @@ async fn archives_of(client: &Client, name: &str) -> Option<Archives> {
     look_up(client, None, &format!("/archives?database={name}")).await.ok()
 }
 
-/// A database has one archive. So one that brings its own to another destination than that of the
-/// name also brings its own kept time.
+/// Returns a warning if a rename has shortened the retention under `name`. A database has one
+/// archive. If it brings its own, with another destination than `name` had, it also brings its own
+/// retention.
 async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
     let archives = settled_archives(client, name).await?;
     let of_name = archives.archives.iter().filter(|it| it.database == name);
@@ -192,8 +195,8 @@ async fn archive_after_rename(client: &Client, name: &str) -> Option<String> {
     })
 }
 
-/// Lists the archives of a name. That of a database which was just dropped needs a moment to end,
-/// and until then it cannot be told from that of the present one.
+/// Lists the archives under a name. The archive of a database that was just dropped needs a moment
+/// to end. Until then it cannot be told from that of the present database, so this waits.
 async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
     let deadline = tokio::time::Instant::now() + LOOK_UP_MAX;
     loop {
@@ -206,8 +209,9 @@ async fn settled_archives(client: &Client, name: &str) -> Option<Archives> {
     }
 }
 
-/// The schedule of a set stays with its prefix, and leaves out a database that has its own schedule
-/// at that destination. Returns a warning for each such schedule that will not back the database up.
+/// Returns a warning for each backup schedule of a database set (`t_*`) that will not back up the
+/// renamed database. Such a schedule stays with its prefix, and leaves out a database that has its
+/// own schedule for the same destination.
 async fn schedules_after_rename(client: &Client, old: &str, new: &str) -> Vec<String> {
     let all = client.schedules().await.unwrap_or_default();
     let mut warnings = Vec::new();

@@ -87,6 +87,7 @@ async fn to_file(
         ensure!(metadata.is_file(), "{name} is no ordinary file: write to standard output");
         ensure!(args.replace, "{name} exists: name another file, or use --replace");
     }
+
     let failed = || format!("cannot write {name}");
     let partial = crate::scratch::file_in(directory).with_context(failed)?;
     let mut file = partial.as_file();
@@ -103,6 +104,7 @@ async fn to_file(
     } else {
         write(args, format, session, &mut file).await?;
     }
+
     file.sync_all().with_context(failed)?;
     let placed = if args.replace { partial.persist(path) } else { partial.persist_noclobber(path) };
     placed
@@ -123,6 +125,7 @@ async fn write(
         let found = table.insert(Table::look_up(session, name).await?);
         ensure!(!found.columns.is_empty(), "{} has no table {name}", args.database);
     }
+
     let query = match (format, &table, &args.query) {
         (Format::Sql, _, None) => {
             let exactly = |it: &Table| it.name.chars().flat_map(|c| ['\\', c]).collect();
@@ -142,14 +145,16 @@ async fn write(
             query.clone()
         }
         (_, Some(table), _) => {
-            // With the sign, the protocol does not convert a value by its declared type.
+            // `+column` has no declared type, so the protocol converts no BOOLEAN or DATETIME.
             let list: Vec<String> =
                 table.columns.iter().map(|it| format!("+{}", quoted(&it.name))).collect();
             format!("SELECT {} FROM {}", list.join(","), table.quoted)
         }
     };
+
     let mut rows = session.query_stream(&query, params![]).await?;
-    // The table that gets the file may not await a type, although this one does.
+    // A column may still await its type here, but have its final one in the table that imports the
+    // file. So the values are written for the latter.
     let with_type = |it: &Column| Column { awaits_type: false, ..it.clone() };
     let columns = table.map(|table| table.columns.iter().map(with_type).collect());
     let columns: Vec<Column> = columns.unwrap_or_else(|| {

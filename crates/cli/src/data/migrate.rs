@@ -1,4 +1,5 @@
-//! `quire migrate`: applies a folder of numbered SQL files to a database, or to each one of a `set`.
+//! `quire migrate`: applies a folder of numbered SQL files to a database, or to each one of a
+//! database set such as `t_*`.
 //!
 //! *Invariant*: `status` and `--dry-run` commit nothing, and create no database. `repair` creates
 //! none either, and runs no file.
@@ -129,6 +130,7 @@ pub(crate) async fn run(
     if set.is_none() {
         DatabaseName::new(name)?;
     }
+
     let selection = Selection {
         skip: args.skip.clone(),
         is_recursive: args.recursive,

@@ -1,7 +1,7 @@
 //! `quire schema`: updates of an application's schema, and the state of each node's schema gate.
 //!
-//! *Invariant*: `schema check` and `schema dump` change no database of a cluster. `schema new` never
-//! overwrites a file.
+//! *Invariant*: `schema check` and `schema dump` change no database of a cluster. `schema new`
+//! never overwrites a file.
 
 mod instances;
 pub mod rehearsal;
@@ -268,8 +268,9 @@ async fn status(database: Option<&str>, server: &ServerArgs, json: bool) -> Resu
     }
 }
 
-/// Asks the leader for the state of the gate, and adds what only the members themselves know. If the
-/// request to the leader fails, uses the answer of any member. Returns `None` if no member reports a gate.
+/// Asks the leader for the state of the gate, and adds what only the members themselves know. If
+/// the request to the leader fails, uses the answer of any member. Returns `None` if no member
+/// reports a gate.
 pub(crate) async fn ask(client: &Client) -> Result<Option<SchemaStatus>> {
     if let Ok(status) = client.schema().await {
         return Ok(Some(add_own_reports(client, status).await));
@@ -292,7 +293,8 @@ async fn ask_at(
 }
 
 /// Asks each member, because the table of nodes shows neither a running migration nor a failed one.
-/// The whole report of a migrating node counts, since it allows for the heartbeats that it blocks.
+/// The report of a migrating node replaces the leader's: its migration blocks the heartbeats of the
+/// others, and only it knows that.
 async fn add_own_reports(client: &Client, of_leader: SchemaStatus) -> SchemaStatus {
     let members =
         of_leader.nodes.iter().filter(|node| node.name.to_string() == name_of_member(node.id));

@@ -74,7 +74,7 @@ pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, DriverEr
     }
 }
 
-/// One command's way through the tenants of a set.
+/// Runs one command's work on the tenants of a set, and remembers those that have failed.
 pub(crate) struct Round<'a> {
     /// Tells a failed tenant from a cluster that is down. `None` if the work needs no leader.
     api: Option<&'a Api>,
@@ -157,7 +157,7 @@ pub(crate) fn progress_bar(tenants: usize) -> ProgressBar {
     }
 }
 
-/// The roles on sets, which reach each database that gets a name in such a set.
+/// The roles on database sets. Such a role applies to each database that gets a name in its set.
 #[derive(Default)]
 pub(crate) struct SetRoles(Vec<(DatabaseSet, String, Permission)>);
 

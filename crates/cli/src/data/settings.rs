@@ -1,4 +1,5 @@
-//! The settings of databases: `quire database settings`, and what the commands that change one share.
+//! The settings of databases: `quire database settings`, and what the commands that change one
+//! share.
 
 use anyhow::Result;
 use hyper::Method;
@@ -47,8 +48,8 @@ pub(super) async fn show(api: &Api, which: &Which, output: &mut Output<'_>) -> R
     read.map(drop)
 }
 
-/// Sends one request to `/db/NAME/route` of each database. Returns the words for those databases,
-/// and the last answer.
+/// Sends one request to `/db/NAME/route` of each database. Returns the description from
+/// [`for_each`], and the last answer.
 pub(crate) async fn change(
     api: &Api,
     which: &Which,
@@ -63,7 +64,8 @@ pub(crate) async fn change(
     Ok((databases, last))
 }
 
-/// Runs `work` for the databases that exist now. Returns the words for them.
+/// Runs `work` for the databases that exist now. Returns their description for a message, such as
+/// `shop` or `t_* (3 databases now)`.
 pub(crate) async fn for_each<T>(
     api: &Api,
     which: &Which,

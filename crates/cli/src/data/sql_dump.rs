@@ -218,7 +218,8 @@ impl Dump<'_> {
         Ok(())
     }
 
-    /// Replaces the rows about `tables` in one of SQLite's tables. Its column `key` has their names.
+    /// Replaces the rows about `tables` in one of SQLite's tables. Its column `key` has their
+    /// names.
     async fn system_rows(&mut self, system: &str, key: &str, tables: &[&Object]) -> Result<()> {
         if tables.is_empty() {
             return Ok(());

@@ -40,7 +40,8 @@ pub(crate) fn is_interruption(error: &anyhow::Error) -> bool {
 pub struct Restored<'a> {
     /// The leader checks this digest, and only warns if the database fails its other checks.
     pub digest: u128,
-    /// Tells the leader what the database continues. It follows the name in the requests.
+    /// Suffix of the database's name in the requests. It tells the leader what the database
+    /// continues.
     pub mark: &'a str,
     /// False if the caller shows the progress.
     pub shows_progress: bool,
@@ -74,6 +75,7 @@ pub async fn upload(
             None => Ok(import.finish(None).await.map(|()| None)?),
         }
     });
+
     let error = match sent.await {
         Ok(finding) => {
             finding.inspect(|it| {
@@ -89,9 +91,12 @@ pub async fn upload(
         }
         Err(error) => error,
     };
+
     let is_refused = matches!(error.downcast_ref(), Some(DriverError::Sqlite { .. }));
     // If this fails, the leader removes the import after `timeouts.import`.
     let _ = tokio::time::timeout(CANCEL_MAX, import.cancel()).await;
+
+    // Without a refusal, the last request may have taken effect although it has failed here.
     if is_finishing && !is_refused {
         return Err(UnknownOutcome { name, cause: error, advice: String::new() }.into());
     }

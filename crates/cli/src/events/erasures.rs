@@ -104,10 +104,10 @@ pub struct Erasures {
     is_complete: bool,
 }
 
-/// The database that has the name before the upload.
+/// What is known of the database that the upload replaces.
 enum Replaced {
     Unasked,
-    /// With the reason why it has given no list.
+    /// It is missing, damaged or not readable by this user. Has the reason.
     Lost(String),
     Read {
         id: Option<DatabaseId>,
@@ -185,7 +185,8 @@ impl Erasures {
             let found = Found { state: SavedState::of_file(&self.name), place: None };
             let had_list = self.is_complete;
             self.read_sources(sources, &found).await?;
-            // Only the name ties the file to those databases, and their subjects differ.
+            // Only the name ties the file to those sources. If the replaced database was read, it
+            // lacked some subjects of the file, so only the operator's list makes this complete.
             self.is_complete &= had_list || !matches!(self.replaced, Replaced::Read { .. });
         }
         self.save()
@@ -357,7 +358,8 @@ impl Erasures {
     }
 
     /// A command that was killed after its upload leaves a database without the erasures, and their
-    /// list. Only the operator knows whether a list is of this cluster, and no erasure can be undone.
+    /// list. Only the operator knows whether a list is of this cluster, and no erasure can be
+    /// undone.
     fn warn_of_lists_left_behind(&self) {
         let name = &self.name;
         let is_known = |subject: &String| self.subjects.binary_search(subject).is_ok();

@@ -335,7 +335,8 @@ async fn follow(db: Arc<dyn Database>, api: &Api, selection: &Selection) -> Resu
     }
 }
 
-/// Waits until standard output is a pipe without a reader. A quiet log gives no write that fails.
+/// Waits until standard output is a pipe without a reader. While the log has no new events, no
+/// failing write would show that.
 async fn output_closed() {
     let output = io::stdout().as_fd().try_clone_to_owned();
     // The checked constructor would make the pipe non-blocking, also for `print`.

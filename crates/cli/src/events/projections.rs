@@ -93,7 +93,8 @@ enum ProjectionsCommand {
 }
 
 pub(crate) async fn run(args: &ProjectionsArgs) -> Result<()> {
-    // The library's texts begin with the name of its original, which tells an operator nothing.
+    // The library's errors begin with the name of goengine, which it imitates. That tells an
+    // operator nothing.
     let plain = |error: anyhow::Error| match error.downcast_ref::<Error>() {
         Some(error) => anyhow!("{}", error.to_string().trim_start_matches("goengine: ")),
         None => error,
@@ -221,7 +222,7 @@ async fn list_failures(output: &mut Output<'_>, db: &dyn Database, name: &str) -
     output.table(&["generation", "aggregate", "event", "type", "state", "attempts", "error"], &rows)
 }
 
-/// Names the events that a projection lacks, and the two ways on.
+/// Names the events that a projection lacks, and advises a rebuild or `accept`.
 async fn warn_of_passed(db: &dyn Database, database: &str, name: &str) -> Result<()> {
     let all = admin::passed(db, name).await?;
     for Passed { generation, kind, events: passed, doubtful, .. } in &all {

@@ -30,7 +30,8 @@ fn has_wide_margin(size: f64, text: &str) -> Option<bool> {
     let scale = 10_u128.pow(fraction.len() as u32);
     let digits = u128::from(whole.parse::<u64>().ok()?) * scale + u128::from(fraction_digits);
 
-    // Both numbers are whole in a unit of which `scale` lie between two floats.
+    // Both numbers are integers in a unit of `step / scale`, where `step` is the distance to the
+    // next lower float.
     let step = size - size.next_down();
     let exact = (size / step) as u128 * scale;
     let written = digits * (1.0 / step) as u128;

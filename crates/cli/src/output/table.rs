@@ -351,7 +351,8 @@ impl ResultWriter<'_, '_> {
                 writeln!(out, "{}", table.add_rows(rows))
             }
             _ => {
-                // Unlike in sqlite3's modes, a last line end shows, and a hidden name takes no room.
+                // Unlike in sqlite3's modes, a line end at the end of a cell shows as an empty
+                // line, and without a header the names do not widen the columns.
                 let cells = rows.iter_mut().flatten().chain(&mut names);
                 cells.filter(|cell| cell.ends_with('\n')).for_each(|cell| cell.push('\n'));
                 names.iter_mut().filter(|_| !has_header).for_each(String::clear);

@@ -230,6 +230,7 @@ async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationTok
             std::fs::write(node.pid_path(), format!("{pid}\n"))
                 .with_context(|| node.pid_path().display().to_string())?;
         }
+
         let status = tokio::select! {
             status = child.wait() => status?,
             () = stop.cancelled() => {
@@ -240,6 +241,7 @@ async fn keep(program: PathBuf, node: NodePlan, log: File, stop: CancellationTok
         };
         drop(parent_pipe);
         remove_pid(&node);
+
         refusals = if status.code() == Some(2) { refusals + 1 } else { 0 };
         if refusals == REFUSALS_MAX {
             bail!("node {} does not start: {}", node.id, node.last_log_line());

@@ -24,7 +24,8 @@ pub struct RunArgs {
     #[arg(value_name = "DATABASE=FILE", value_parser = database_and_file)]
     #[arg(required_unless_present = "join")]
     files: Vec<(DatabaseName, PathBuf)>,
-    /// Shell command to run first, such as a migration; it may lock the files or change their journal
+    /// Shell command to run first, such as a migration; it may lock the files or change their
+    /// journal
     #[arg(long, value_name = "COMMAND")]
     before: Option<OsString>,
     /// Name of this machine in `quire supervised` [default: its host name]

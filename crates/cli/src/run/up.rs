@@ -166,6 +166,8 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
         }
         Err(error) => return Err(unusable(error)),
     };
+
+    // The format is read first, because a newer file may have other keys.
     let damaged = |error: toml::de::Error| {
         let why = error.message().trim_end().replace('\n', " ");
         CommandError::Usage(format!(
@@ -256,8 +258,9 @@ fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File,
         if !args.fresh {
             return Ok(lock);
         }
-        // Keeps `up.toml`, which is replaced below. So after a crash here, the next `quire up`
-        // still recognizes the directory as its own.
+        // `--fresh` deletes the old cluster. The lock proves that the directory is one of `quire
+        // up`, and that no other `quire up` runs there. `up.toml` stays until it is replaced below,
+        // so that after a crash here the next `quire up` still recognizes the directory.
         for entry in std::fs::read_dir(&args.dir).with_context(|| format!("{:?}", args.dir))? {
             let path = entry.context("cannot read the directory")?.path();
             if path.file_name().is_some_and(|name| name != MARK) {
@@ -265,6 +268,7 @@ fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File,
             }
         }
     }
+
     let path = args.dir.join(MARK);
     let at = || format!("cannot write {}", path.display());
     create_private_dir(&args.dir).with_context(at)?;

@@ -29,6 +29,7 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
     {
         bail!("{error}{}", advice(&error));
     }
+
     let names = Names::default();
     let mut editor = editor::editor(Arc::clone(&names));
     eprintln!("quire {}: .help for commands, Ctrl-D to leave", env!("CARGO_PKG_VERSION"));
@@ -47,6 +48,7 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
             Ok(_) => continue,
             Err(error) => bail!("cannot read a line: {error}"),
         };
+
         let open = shell.session.in_transaction();
         let mut interrupt = crate::signals::listen(SignalKind::interrupt())?;
         let result = tokio::select! {
@@ -79,6 +81,8 @@ pub(super) async fn run(args: SqlArgs) -> anyhow::Result<ExitCode> {
             }
         }
         shell.show()?;
+
+        // These statements, and `.import`, `.open` and `.read`, may change the names to complete.
         if mentions(&text, &["create", "drop", "alter", ".im", ".op", ".r"]) {
             shell.learn(&names).await;
         }

@@ -131,7 +131,8 @@ async fn show(
 pub(super) struct Shell {
     /// The command line. `.open` changes its database.
     pub args: SqlArgs,
-    /// Client for the commands about whole databases. The session may hold its own only connection.
+    /// Client for the commands about whole databases. The session's client has one connection,
+    /// which the session may be holding.
     pub admin: Client,
     pub session: Session,
     pub output: Output<'static>,
@@ -368,8 +369,8 @@ impl Shell {
         let (begin, end, undo) = if self.session.in_transaction() {
             ("SAVEPOINT quire_batch", "RELEASE quire_batch", UNDO_SAVEPOINT)
         } else {
-            // Single statements hold the slot. A plain BEGIN may be concurrent, and so get rowids
-            // out of the order of commits.
+            // A single statement would hold the write slot. A plain BEGIN may be concurrent, and so
+            // get rowids out of the order of commits.
             ("BEGIN IMMEDIATE", "COMMIT", "ROLLBACK")
         };
         let Err(error) = self.together(begin, &text, end).await else { return Ok(()) };
@@ -385,7 +386,8 @@ impl Shell {
             return Err(ScriptEnd::Failed { line, message });
         }
         if self.schema_reads_counters().await {
-            // The undone attempt has changed the counters, so a second run could store wrong values.
+            // The undone attempt has changed the counters, so a second run could store wrong
+            // values.
             let message = format!("{message}; none of them has taken effect");
             return Err(ScriptEnd::Failed { line, message });
         }

@@ -32,7 +32,8 @@ pub(crate) struct WalFile {
     pub(super) database: Opened,
     pub(super) log: Opened,
     index: Opened,
-    /// When the database was last seen modified, if no checkpoint ran at that look.
+    /// The state of checkpoints and the database's time of modification at the last check, unless a
+    /// checkpoint was running then.
     modified: Mutex<Option<(Backfill, SystemTime)>>,
 }
 
@@ -138,8 +139,8 @@ impl WalFile {
         Ok(u32::from_ne_bytes(count))
     }
 
-    /// True if the database was modified since the last call, although no checkpoint has run. SQLite
-    /// writes to it in no other way, so that was another program, such as `cp` or `touch`.
+    /// True if the database was modified since the last call, although no checkpoint has run.
+    /// SQLite writes to it in no other way, so that was another program, such as `cp` or `touch`.
     pub(crate) fn was_modified_from_outside(&self) -> io::Result<bool> {
         let backfill = self.backfill()?;
         let time = self.database.file.metadata()?.modified()?;
@@ -156,7 +157,8 @@ impl WalFile {
         Ok(Backfill::parse(&start))
     }
 
-    /// Gives the frames to `each`, in order. Returns false at one that is missing or has another salt.
+    /// Gives the frames to `each`, in order. Returns false at one that is missing or has another
+    /// salt.
     pub(super) fn read_frames(
         &self,
         frames: Range<u32>,

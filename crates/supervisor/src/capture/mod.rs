@@ -1,7 +1,7 @@
 //! Finds the pages that a file's commits have changed, and collects them for the next sync.
 //!
-//! The *definition* is to compare each page of one snapshot with its remembered hash. The *shortcut*
-//! is to read only the new frames of the WAL. It is taken only if those hold each commit since the
+//! The *full comparison* compares each page of one snapshot with its remembered hash. The *fast
+//! path* reads only the new frames of the WAL. It is taken only if those hold each commit since the
 //! last capture.
 //!
 //! *Invariant*: between two calls, the hashes are those of the file at the remembered header, and
@@ -66,7 +66,8 @@ impl Hashes {
         self.of_pages.resize(count as usize, 0);
     }
 
-    /// Returns true if the page has changed. Gives it the form that it has in the cluster.
+    /// Returns true if the page has changed. Rewrites `page` into the form that it has in the
+    /// cluster.
     fn set(&mut self, number: PageNo, page: &mut [u8]) -> bool {
         let hash = hash_in_cluster(number, page);
         let before = std::mem::replace(&mut self.of_pages[number as usize - 1], hash);
@@ -162,8 +163,8 @@ impl Capture {
         Ok(*self.header.insert(header))
     }
 
-    /// The shortcut. Returns false if the WAL no longer has each commit up to `now`. Any frame may
-    /// then have been taken for a page, which [`Capture::compare`] corrects.
+    /// The fast path. Returns false if the WAL no longer has each commit up to `now`. Overwritten
+    /// frames may then have been captured as pages, which [`Capture::compare`] corrects.
     fn read_frames(&mut self, file: &WalFile, now: Header) -> Result<bool> {
         let Some(before) = self.header else { return Ok(false) };
         if before == now {
@@ -172,7 +173,8 @@ impl Capture {
         let commits = now.commits_since(&before);
         let is_same_log = now.salt() == before.salt();
         let first = if is_same_log { before.frames() } else { 0 };
-        // To go on could make the cluster lose what the file has lost.
+        // The index has gone backwards, so the file has lost commits. A sync would make the cluster
+        // lose them too.
         ensure!(commits >= 0 && first <= now.frames(), "SQLite has rebuilt the index of its WAL");
 
         let known = self.hashes.count();
@@ -185,7 +187,8 @@ impl Capture {
             if frame.page <= self.hashes.count() {
                 self.put(frame.page, frame.content)?;
             }
-            // SQLite may repeat the last frame of a commit, to fill a sector. Too few marks are safe.
+            // SQLite may repeat the last frame of a commit, to fill a sector. To count too few
+            // commits is safe: it only causes a full comparison.
             let index = frame.page as usize - 1;
             let hash = self.hashes.of_pages.get(index).copied().unwrap_or_default();
             let is_padding = std::mem::replace(&mut previous, hash) == hash;
@@ -198,16 +201,19 @@ impl Capture {
             return Ok(false);
         }
         ensure!(is_whole, "its WAL lacks frames that SQLite has committed");
+
         // SQLite never writes the page with its lock bytes.
         for number in known + 1..=self.hashes.count() {
             if self.hashes.of_pages[number as usize - 1] == 0 {
                 self.put(number, &mut vec![0; file.page_size])?;
             }
         }
+
+        // If SQLite has restarted the WAL, its frames suffice only if they have all new commits.
         Ok(is_same_log || marks == commits)
     }
 
-    /// The definition. Returns the snapshot's header.
+    /// The full comparison. Returns the snapshot's header.
     fn compare(&mut self, snapshot: &Snapshot<'_>) -> Result<Header> {
         self.hashes.resize(snapshot.page_count);
         snapshot.read_pages(|number, page| self.put(number, page))?;

@@ -29,7 +29,8 @@ impl<'a> Snapshot<'a> {
     pub(super) fn begin(file: &'a WalFile) -> Result<Snapshot<'a>> {
         let began = Instant::now();
         let reading = file.begin_reading()?;
-        // SQLite does not say which header a transaction has. So no commit may come in between.
+        // SQLite does not say which header a read transaction sees. So the header is read before
+        // and after the transaction begins, until no commit comes in between.
         let (header, backfilled) = loop {
             reading.execute_batch("ROLLBACK; BEGIN")?;
             let header = file.header()?;

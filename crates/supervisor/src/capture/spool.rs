@@ -1,6 +1,7 @@
 //! Pages that wait for their sync, in the form in which they are sent.
 //!
-//! *Invariant*: each page is there at most once, so a spool is no larger than its database has been.
+//! *Invariant*: each page is there at most once, so a spool is no larger than its database has
+//! been.
 
 use std::collections::HashMap;
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};

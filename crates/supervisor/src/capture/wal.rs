@@ -1,4 +1,5 @@
-//! The layouts of SQLite's WAL and of its index, as <https://sqlite.org/walformat.html> defines them.
+//! The layouts of SQLite's WAL and of its index, as <https://sqlite.org/walformat.html> defines
+//! them.
 
 use quire_store::pages::PageNo;
 

@@ -1,4 +1,4 @@
-//! Compares the users of an archive or an export with those of the running one.
+//! Compares the users of an archive or an export with those of the running cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,12 +59,13 @@ impl Accounts {
         }
     }
 
-    /// Returns the names and sets that have a token or a role of their own.
+    /// Returns the databases and database sets (`t_*`) that a token or a role names.
     pub(crate) fn granted_names(&self) -> BTreeSet<&str> {
         Accounts { access: String::new(), users: Vec::new() }.names_granted_by(self)
     }
 
-    /// Returns the names of the databases on which an import of `saved` would add a token or a role.
+    /// Returns the names of the databases on which an import of `saved` would add a token or a
+    /// role.
     pub(crate) fn names_granted_by<'a>(&self, saved: &'a Accounts) -> BTreeSet<&'a str> {
         let ids: BTreeSet<&String> =
             self.users.iter().flat_map(|it| &it.tokens).map(|it| &it.id).collect();

@@ -1,5 +1,5 @@
-//! Records for which database each token and role of an export was given. They go by name, and a name
-//! may pass to another customer.
+//! Records for which database each token and role of an export was given. Tokens and roles refer to
+//! a database by its name, and that name may later belong to another customer's database.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,8 @@ use crate::data::sets;
 #[derive(Serialize, Deserialize)]
 pub(super) struct Holders {
     cluster: String,
-    /// By name. A recovered cluster has had several ids, and its database has a lineage for each.
+    /// By the database's name. A lineage, `CLUSTER-ID`, identifies a database across restores. A
+    /// recovered cluster has had several ids, so its database has a lineage for each.
     lineages: BTreeMap<String, Vec<String>>,
 }
 
@@ -29,8 +30,8 @@ impl Holders {
         Ok((!lineages.is_empty()).then_some(Holders { cluster: identity.cluster, lineages }))
     }
 
-    /// Returns those of `names` that another database is known to have now. One that was created or
-    /// imported in another cluster has no history to compare.
+    /// Returns those of `names` that are known to belong to another database now. A database that
+    /// was created or imported in another cluster has no lineage to compare, and is not returned.
     pub(super) async fn passed_on(
         &self,
         api: &Api,

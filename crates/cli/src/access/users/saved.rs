@@ -94,6 +94,7 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
     let is_piped = path == piped::NAME;
     // An export of a new cluster must not replace the only copy of the old users.
     ensure!(is_piped || path.symlink_metadata().is_err(), "{name} exists: name another file");
+
     let accounts = api.get("/accounts").await?;
     let recipients = api.recipients().await?;
     let holders = Holders::read(api, &Accounts::deserialize(&accounts)?).await?;
@@ -104,6 +105,7 @@ pub(super) async fn export(api: &Api, path: &Path) -> Result<()> {
         let (database, destination) = (database.to_string(), destination.to_string());
         saved.schedules.push(SavedSchedule { database, destination, every_ms, keep });
     }
+
     let text = serde_json::to_string_pretty(&saved)? + "\n";
     if is_piped {
         return io::stdout().write_all(text.as_bytes()).context("cannot write to standard output");
@@ -169,7 +171,7 @@ pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccou
         None => Vec::new(),
     };
 
-    // A schedule makes its first backup at once, and that must not be a plain one.
+    // A schedule makes its first backup at once, and that backup must be encrypted.
     if with_schedules && !keys.is_empty() && api.recipients().await?.is_empty() {
         let set =
             api.call(Method::PUT, "/encryption", serde_json::json!({ "recipients": keys })).await;
@@ -186,9 +188,10 @@ pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccou
             Err(error) => failures.push(format!("{what}: {error}")),
         }
     }
-    // The import is no worse for a note that cannot be made.
+    // This list is only for a note, so a failure to get it does not stop the import.
     let reached = databases_reached_by(api, &client, &accounts).await.unwrap_or_default();
     put_accounts(api, accounts.clone()).await?;
+
     if !reached.is_empty() && holders.is_none() {
         note(format_args!(
             "note: this file does not say whose a name was, and its tokens and roles now reach {}. \

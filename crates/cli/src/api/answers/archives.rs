@@ -13,7 +13,7 @@ pub struct Archives {
     pub archives: Vec<ArchiveStatus>,
     pub rules: Vec<ArchiveRule>,
     pub cluster: Option<String>,
-    /// The leader's, by bucket.
+    /// The requests that the leader has sent, by bucket.
     pub requests: BTreeMap<String, Requests>,
 }
 
@@ -31,18 +31,18 @@ pub struct ArchiveStatus {
     /// Milliseconds since 1970.
     pub gaps: Vec<u64>,
     pub error: Option<String>,
-    /// What `quire health` says about this archive.
+    /// The alarm that `quire health` shows for this archive.
     pub concern: Option<String>,
     /// True when the cluster's keys of today suffice to restore the newest version.
     pub has_current_keys: bool,
-    /// These two stay on the leader.
+    /// `id` and `keys` are for the leader's own use, and are not sent.
     #[serde(skip)]
     pub id: DatabaseId,
     #[serde(skip)]
     pub keys: Option<String>,
 }
 
-/// Without a destination, a rule is an exception.
+/// A rule without a destination excludes its databases from archiving.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ArchiveRule {
     pub pattern: String,

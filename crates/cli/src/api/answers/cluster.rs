@@ -56,7 +56,7 @@ pub struct RoleTargets {
     pub standbys: usize,
 }
 
-/// Answer to `GET /cluster/name`: what a restore tells this cluster from others by.
+/// Answer to `GET /cluster/name`. A restore uses it to tell this cluster from others.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Identity {
     /// The id under which archives and backups know the cluster.
@@ -64,7 +64,7 @@ pub struct Identity {
     pub name: Option<String>,
     pub recovered_from: Vec<String>,
     pub restored_from: Vec<Predecessor>,
-    /// These two are of the database that the request has named.
+    /// `is_imported` and `lineage` describe the database that the request has named.
     pub is_imported: Option<bool>,
     pub lineage: Option<String>,
     /// True when a user was once removed, or a token revoked.

@@ -49,7 +49,7 @@ pub struct Import {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Imported {
     pub bytes: u64,
-    /// Of the source of a copy.
+    /// For a copy: the version of its source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -15,7 +15,8 @@ pub(super) struct Amounts {
     lacks_unit: bool,
     has_float: bool,
     pub has_fraction: bool,
-    /// True after a fraction such as that of `2.50`, which no version and no month has.
+    /// True after a fraction such as that of `2.50`, which is too large for the day or month of a
+    /// date, and hardly a version.
     pub has_cents: bool,
     pub has_one_decimal: bool,
     has_minus: bool,
@@ -26,7 +27,8 @@ pub(super) struct Amounts {
     /// Number of values such as `(212)` or `555 123 456` that are as long as the first of them.
     like_phones: u64,
     phone_length: usize,
-    /// The first value that would lose digits in any column for numbers, and in a REAL one.
+    /// `code` is the first value that would lose digits in any numeric column, `large` the first
+    /// that would in a REAL one, and `shortened` the first that a spreadsheet may have rounded.
     pub code: Option<Example>,
     pub large: Option<Example>,
     pub shortened: Option<Example>,

@@ -1,4 +1,5 @@
-//! The one rule for a column, after the first pass has found the readings that fit all its values.
+//! Chooses how to read a column, after the first pass has found the readings that fit all its
+//! values.
 //!
 //! - If one remains, or all give the same values, that is stored.
 //! - If several remain, the user's options, the column's earlier files and the file's other columns
@@ -21,7 +22,7 @@ const NA: &str = "NA";
 /// The choice for one column.
 struct Choice<'a> {
     survey: &'a Survey,
-    /// The separator of the fields. JSON has the habits of a file with commas.
+    /// The separator of the fields. JSON counts as a file with commas.
     separator: u8,
     options: &'a Options,
     reader: Reader,
@@ -41,7 +42,8 @@ pub(super) fn choose(
     let mut is_from_r = false;
     for survey in surveys {
         let fitting = fitting(survey);
-        // Semicolons go with decimal commas, so `1.2` between them may be a position.
+        // Files with semicolons usually have decimal commas. So `1.2` there may be the number of an
+        // item, and does not prove that the file has decimal points.
         let is_weak =
             |it: &Candidate| separator == b';' && it.name() == "point" && !it.amounts.has_cents;
         if let [only] = fitting[..]
@@ -71,7 +73,7 @@ pub(super) fn choose(
 /// Returns the candidates that fit all values of a column.
 fn fitting(survey: &Survey) -> Vec<&Candidate> {
     let is_inferred = matches!(survey.reader.allowed, Allowed::NewType | Allowed::Any);
-    // JSON says of its strings that they are no numbers, unless they stand among its numbers.
+    // The strings of JSON are not read as numbers, unless the column also has JSON numbers.
     let are_texts = is_inferred && survey.has_only_strings == Some(true);
     let is_possible = |candidate: &&Candidate| match candidate.reading {
         Reading::Numbers(_) if is_inferred && survey.words > 0 => {
@@ -146,8 +148,9 @@ impl<'a> Choice<'a> {
         self.reader
     }
 
-    /// Between commas a plain number is that number, and no count has a decimal comma. Only
-    /// `12.500` is hardly a fraction in a column for integers.
+    /// Returns the decimal point if a file with commas as separators implies it. There `1.250` is a
+    /// fraction, and `1,250` in an integer column is a count. The exception is a value such as
+    /// `12.500` in an integer column, which is hardly a fraction.
     fn usual_mark(&self, by_point: &Candidate) -> Option<Decimal> {
         let is_integer = self.reader.column.is_integer;
         let is_padded = self.survey.unclear.as_ref().is_some_and(|it| it.text.ends_with('0'));
@@ -167,6 +170,8 @@ impl<'a> Choice<'a> {
         } else if amounts.is_formatted && amounts.unit.is_none() {
             self.changes.push("formatted numbers".into());
         }
+
+        // In a file with commas, `"1,5"` may also be a list of two numbers.
         let has_only_short_fractions = !amounts.has_cents && amounts.unit.is_none();
         let may_be_lists =
             self.separator == b',' && decimal == Decimal::Comma && has_only_short_fractions;
@@ -195,6 +200,7 @@ impl<'a> Choice<'a> {
             }
         }
 
+        // The column's definition records an unusual decimal mark, for the next file.
         let has_marks = amounts.with_comma.is_some() || amounts.has_fraction;
         let is_unusual =
             self.separator != b',' || amounts.with_comma.is_some() || decimal == Decimal::Comma;
@@ -345,7 +351,7 @@ impl<'a> Choice<'a> {
             _ => {}
         }
 
-        // The first option loses nothing.
+        // The advice begins with the option that loses no data.
         let may_be_text = column.is_bare || matches!(column.kind, Kind::Any | Kind::Blob);
         let keep = if may_be_text && !is_demanded && !reader.is_given {
             format!("{} to store the column as text", self.option("--type", "TEXT"))

@@ -31,8 +31,9 @@ pub enum Sample {
     Text,
 }
 
-/// How the files have written a column's values, as far as the stored values no longer show it.
-/// It stands in a comment in the column's definition, so that the next file is read alike.
+/// How earlier files have written a column's values, where the stored values no longer show it: for
+/// example with a `$`, or a decimal comma. It is kept in a comment in the column's definition, so
+/// that the next file is read alike.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Spelling {
@@ -126,7 +127,8 @@ impl Column {
             && !self.name_ends_with(&["update", "candidate", "mandate", "per_day", "per day"])
     }
 
-    /// True when `1.10` is hardly an amount here, and `1.2.2020` hardly a date.
+    /// True for a name such as `version`, under which `1.10` is hardly an amount, and `1.2.2020`
+    /// hardly a date.
     pub(super) fn is_named_label(&self) -> bool {
         self.name_ends_with(&["version", "release", "chapter", "section"]) && !self.is_date
     }

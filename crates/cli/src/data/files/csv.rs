@@ -64,7 +64,8 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     findings.extend(style.findings());
     let readers = choice::choose(&surveys, file.layout.separator, options, &mut findings);
 
-    // In an existing table, such a row shows by the values that do not fit.
+    // A row of units under the header is refused for a new table. In an existing table, it is
+    // suspected only if some value is no number.
     let has_misfit = findings.iter().any(|it| it.kind == "not-number");
     let may_have_units = table.is_empty() && !options.as_sqlite3 || has_misfit;
     if let Some(units) = file.layout.units.as_ref().filter(|_| may_have_units) {
@@ -96,7 +97,8 @@ pub fn survey(open: Open<'_>, table: &[Column], options: &Options) -> Result<Pla
     Ok(Plan { columns, detected, findings, rows: Box::new(rows) })
 }
 
-/// True when a field of the first row has quotes that an export would not have written.
+/// True when a field of the first row has quotes that `quire export` would not have written. The
+/// file's quotes then do not mark a value as text.
 fn is_quoted_by_habit(file: &CsvFile, at: usize, survey: &Survey) -> bool {
     let (text, is_quoted) = file.first_data.field(at);
     if file.notation((text, is_quoted)) != Notation::MarkedText {

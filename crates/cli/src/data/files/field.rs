@@ -16,7 +16,7 @@ use super::values::numbers::{self, Decimal, Number};
 
 pub(super) const NULL: &str = "\\N";
 
-/// How a field is written. That shows how far its writer has meant it as a text.
+/// How a field is written. That shows whether its writer has meant it as a text.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Notation {
     Bare,

@@ -154,7 +154,8 @@ impl Input {
             return None;
         }
 
-        // After `< FILE`, the system knows the file. SQLite then locks it, and finds its side files.
+        // After `< FILE`, the system knows the file. SQLite then locks it, and finds its side
+        // files.
         let path = Path::new("/dev/stdin").canonicalize().ok()?;
         (path.is_file() && File::open(&path).is_ok()).then_some(path)
     }

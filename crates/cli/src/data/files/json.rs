@@ -166,7 +166,7 @@ fn place(column: Column, seen: &mut Vec<Seen>, options: &Options) -> usize {
 }
 
 enum Parsed<'a> {
-    /// It needs no reading.
+    /// A value that is the same however its column is read.
     Value(Value),
     Field(Cow<'a, str>, Notation),
 }

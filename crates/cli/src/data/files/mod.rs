@@ -15,10 +15,13 @@
 //! | `objects`, `wrapper` | the rows of a JSON file; the key that has them |
 //! | `csv`, `json` | the two passes over a file of rows |
 //!
-//! The first pass checks the whole file and finds its columns. The second returns its rows.
+//! The first pass checks the whole file and finds its columns. The second returns its rows. A
+//! *reading* is one way to turn a column's texts into values, such as numbers with a decimal comma,
+//! or dates of the form `%d/%m/%Y`. A *refusal* stops the import until an option settles it.
 //!
 //! *Invariant*: the first pass finds each refusal, and each is of a file that is broken or has two
-//! readings. Whatever is skipped or converted is reported. Memory has a bound for any number of rows.
+//! readings. Whatever is skipped or converted is reported. Memory has a bound for any number of
+//! rows.
 
 mod amounts;
 mod choice;

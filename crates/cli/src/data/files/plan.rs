@@ -30,8 +30,8 @@ pub struct Options {
     /// Names of all columns of the file, in their order; they replace those of a header
     #[arg(long, value_name = "NAME,...", value_delimiter = ',')]
     pub columns: Vec<String>,
-    /// Type of a column, such as zip=TEXT; it also changes a column that is empty, or to TEXT; may be
-    /// repeated
+    /// Type of a column, such as zip=TEXT; it also changes a column that is empty, or to TEXT; may
+    /// be repeated
     #[arg(long = "type", value_name = "COLUMN=TYPE", value_parser = parse_type)]
     pub types: Vec<(String, String)>,
     /// The words for 1 and 0, such as yes/no, in one column or in all BOOLEAN ones; may be repeated
@@ -117,14 +117,15 @@ pub struct Options {
     /// JSON: read NaN as NULL, and Infinity as a number, as is the default
     #[arg(long)]
     pub allow_nan: bool,
-    /// The rules of sqlite3's `.import`: a new table has a header and TEXT columns, a quote within a
-    /// field is text, and `skip` counts rows.
+    /// The rules of sqlite3's `.import`: a new table has a header and TEXT columns, a quote within
+    /// a field is text, and `skip` counts rows.
     #[arg(skip)]
     pub as_sqlite3: bool,
     /// No field means NULL or a blob.
     #[arg(skip)]
     pub keeps_text: bool,
-    /// The header has quotes around plain words too, so each text of the file has them.
+    /// True when the header has quotes even around plain words. Each text of the file then has
+    /// them.
     #[arg(skip)]
     pub quotes_all: bool,
 }
@@ -262,7 +263,8 @@ impl Options {
         Ok(())
     }
 
-    /// Fails if `--ignore` has a name that is not among the file's `names`, unless the file is empty.
+    /// Fails if `--ignore` has a name that is not among the file's `names`, unless the file is
+    /// empty.
     pub(super) fn check_ignored(&self, names: &[String]) -> Result<()> {
         for ignored in &self.ignore {
             ensure!(

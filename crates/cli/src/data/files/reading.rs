@@ -29,7 +29,8 @@ pub(super) enum Allowed {
 impl Allowed {
     pub(super) fn of(column: &Column, options: &Options) -> Allowed {
         let is_given = options.type_of(&column.name).is_some();
-        // A column that holds `31/01/2026` or `t` gets more of the same.
+        // If a column already holds texts such as `31/01/2026` or `t`, new ones are not converted
+        // either.
         let has_own_spelling =
             column.sample == Sample::Text && column.spelling.date_format.is_none() && !is_given;
         let has_numbers = column.sample == Sample::Number;
@@ -68,7 +69,7 @@ pub(super) enum Class<'a> {
     /// A text in each reading.
     Text,
     Empty,
-    /// NULL, unless the column is read as text.
+    /// A placeholder such as `NA` or `-`. It is NULL, unless the column is read as text.
     Gap(&'a str),
     Word(&'a str),
 }
@@ -188,7 +189,8 @@ impl Reader {
             (Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_), _) => true,
             // With escapes, only `\N` means NULL among texts.
             (_, Notation::Bare) => field.text.is_empty() && !options.escapes,
-            // Without a word for NULL, such a file has only `""` for it.
+            // A file that quotes everything can write NULL only as `""`, unless it has a word for
+            // it.
             (_, Notation::AlwaysQuoted) => {
                 field.text.is_empty() && self.column.spelling.null.is_none()
             }
@@ -203,7 +205,7 @@ impl Reader {
             Reading::Numbers(_) | Reading::Booleans | Reading::Dates(_) | Reading::Bytes => true,
             _ if self.is_given || options.as_sqlite3 || options.escapes => false,
             _ if notation != Notation::Bare => false,
-            // If each text has quotes, a bare word is none.
+            // In a file that quotes each text, an unquoted placeholder is no text.
             _ => {
                 options.quotes_all
                     || is_null_marker(gap)

@@ -1,4 +1,4 @@
-//! What the user is told about a file.
+//! The diagnostics of an import: what the user is told about a file.
 //!
 //! *Invariant*: a remark that may mean a wrong result stops the import, and names the option that
 //! settles it. All others only say what was done.
@@ -298,7 +298,7 @@ pub(crate) fn merged(findings: Vec<Finding>) -> Vec<Finding> {
 #[derive(Debug, Default)]
 pub struct Remarks {
     counted: Vec<(Remark, u64, Example)>,
-    /// The first refusal of a row that may have totals. Its advice depends on its place.
+    /// The first refusal of a row that may have totals. Its advice depends on where the row is.
     pub totals: Option<Finding>,
 }
 

@@ -27,7 +27,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
     while !is_end {
         let wanted = text.len() + text.len() / 4;
         if text.capacity() < 2 * wanted {
-            // Room that is not used takes no memory, but each move of the text does.
+            // Unused capacity costs no physical memory, but each reallocation copies the text.
             let _ = text.try_reserve(if wanted < 1 << 20 { wanted } else { STATEMENT_BYTES_MAX });
         }
         while !is_end && text.len() <= wanted {
@@ -37,6 +37,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
             input.consume(bytes);
             is_end = bytes == 0;
         }
+
         let mut rest = &text[..];
         while let Some(mut piece) = sql::pieces(rest).next() {
             piece.line += lines;
@@ -55,6 +56,7 @@ pub fn split(input: &mut dyn BufRead, visit: &mut dyn FnMut(Part<'_>) -> Result<
                 visit(Part::Statement(piece))?;
             }
         }
+
         // Comments between statements are dropped too, but the last one may be unfinished.
         let blank = &rest[..rest.len() - sql::skip_blank(rest).len()];
         let last = lexer::with_comments(blank).last().filter(|_| !is_end);

@@ -1,6 +1,6 @@
 //! The first pass over a column: it keeps the readings that fit all values.
 //!
-//! *Invariant*: they follow from all values of the file, not from a sample.
+//! *Invariant*: those readings follow from all values of the file, not from a sample.
 
 use jiff::tz::Offset;
 
@@ -42,13 +42,13 @@ pub(super) struct Survey {
     given_forms: Vec<Form>,
     /// True when only those forms may read the column: one names it, or fits its first value.
     pub is_demanded: bool,
-    /// Number of values that need a reading.
+    /// Number of values whose meaning depends on the reading: not NULL, empty or marked as text.
     pub words: u64,
     /// The first value that two candidates read differently.
     pub unclear: Option<Example>,
     /// The first value, as long as each may be a spreadsheet's count of days.
     pub day_count: Option<Example>,
-    /// The first word for a gap, and how it is written.
+    /// The first placeholder, such as `NA`, and how it is written.
     pub gap: Option<(String, Notation)>,
     pub has_blob: bool,
     pub has_marked_text: bool,
@@ -145,7 +145,8 @@ impl Survey {
     }
 
     fn try_given_forms(&mut self, first: &str, options: &Options) {
-        // A date in an unknown zone is meant too, and must be refused.
+        // A date with an unknown zone still counts as fitting the form, so that it is refused
+        // later.
         let zone = [(first.rsplit(' ').next().unwrap_or(first).to_owned(), Offset::UTC)];
         let fits = |form: &Form| {
             form.read(first, options)

@@ -12,10 +12,12 @@ use super::objects::{Entries, Entry};
 use super::plan::Options;
 use super::remarks::{self, Finding, excerpt};
 
-/// The usual keys of the rows. They count even if more objects follow, as the pages of an answer do.
+/// The usual keys of the rows. They count even if more objects follow, as the pages of an answer
+/// do.
 const PAGE_KEYS: &[&str] = &["data", "rows", "records", "results", "values"];
 
-/// Keys whose strings describe an answer. Any other shows a thing of its own, such as an order.
+/// Keys with which an API describes its response. A string under any other key shows that the
+/// object is a row itself, such as an order.
 const ANSWER_KEYS: &[&str] = &[
     "status", "message", "next", "previous", "kind", "type", "object", "version", "url", "href",
     "etag",
@@ -45,7 +47,8 @@ pub(super) fn look_inside(
     }
 
     if let Some((key, columns)) = named_lists(&first).filter(|_| is_alone) {
-        // Labels of rows that do more than count them would be lost.
+        // pandas writes the labels of its rows under `index`. They would be lost, unless they only
+        // count the rows from 0.
         let has_labels = |(key, value): &&Entry| {
             key == "index" && !value.get().replace(char::is_whitespace, "").starts_with("[0")
         };
@@ -63,6 +66,7 @@ pub(super) fn look_inside(
     let has_rows =
         |entry: &&Entry| is_list_of_objects(entry) || is_page(&entry.0) && entry.1.get() == "[]";
     let lists: Vec<&String> = first.iter().filter(has_rows).map(|it| &it.0).collect();
+
     let mut findings = Vec::new();
     match lists[..] {
         [key] if is_page(key) && !has_id && is_alone || !is_own && (is_alone || is_page(key)) => {

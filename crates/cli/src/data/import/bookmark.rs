@@ -28,7 +28,7 @@ const BOOKMARKS_MAX: i64 = 1000;
 /// Most values by which a stored row is looked for. SQLite limits the depth of an expression.
 const COMPARED_MAX: usize = 100;
 
-/// A place in a file: a number of first rows, and the checksum of their values.
+/// A position in a file: the number of rows before it, and the checksum of their values.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Bookmark {
     pub rows: u64,
@@ -119,8 +119,8 @@ impl Unfinished {
         Ok(Unfinished { bookmarks, obsolete: Vec::new(), table_rows })
     }
 
-    /// Returns the place at which the import begins, and perhaps a refusal. Fails if rows would be
-    /// stored twice or left out. `fitting` has the bookmarks that the file's first rows match.
+    /// Returns the position at which the import begins, and perhaps a refusal. Fails if rows would
+    /// be stored twice or left out. `fitting` has the bookmarks that the file's first rows match.
     pub(super) fn start(
         &self,
         table: &Table,

@@ -70,7 +70,7 @@ impl<'c> BoundInserts<'c> {
 
         let head = head_of(statement)?;
         let row = only_row(&statement[head.len()..])?;
-        // The error of the original statement will name the right place.
+        // If this fails, the caller runs the original statement, whose error has the right offset.
         let insert = self.sqlite.prepare(&format!("{head}({})", vec!["?"; row.len()].join(",")));
         Some((head.to_owned(), insert.ok()?, row))
     }

@@ -48,6 +48,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
 
     opened.findings.extend(contents::unknown_collations(opened.source.sqlite())?);
     let replaces = unless_interrupted(check_present(args, &mut opened)).await?;
+
     let Opened { mut source, is_dump, mut findings } = opened;
     if args.run.dry_run {
         let kind = if is_dump { "SQL" } else { "an SQLite file" };
@@ -62,7 +63,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
     let collect = erasures.collect_for(source.sqlite(), has_keys, &sources);
     unless_interrupted(async { Ok(collect.await.map_err(Unchanged)?) }).await?;
 
-    // The erasures warn by themselves after the import. That is too late for these two options.
+    // `Erasures::repeat` warns after the import, which is too late for `--dry-run` and `--strict`.
     if (args.run.dry_run || args.run.strict)
         && let Some(doubt) = erasures.doubt()
     {
@@ -79,6 +80,7 @@ pub(super) async fn import(args: &ImportArgs, functions: Functions) -> Result<()
         return Ok(());
     }
 
+    // A closed schema gate would refuse the erasures after the upload, so the file gets them first.
     if erasures.may_meet_gate() {
         let erased = temporary.path().join("erased.db");
         source = with_erasures(source, &erased, &mut erasures, functions)
@@ -166,6 +168,8 @@ fn open(args: &ImportArgs, copy: &Path, functions: Functions) -> Result<Opened> 
 
     let is_dump = !input.is_database();
     let mut findings = Vec::new();
+
+    // A file that SQLite can open by its path is read there, with its `-wal`.
     if let Some(path) = input.path_of_database() {
         if input.is_in_wal_mode() && may_have_wal_elsewhere(&path)? {
             findings.push(Finding::new(remarks::WAL, "if it has one under its other name"));

@@ -44,7 +44,7 @@ fn comment(column: &Column) -> String {
     format!(" {IMPORTED_FROM}{json} */")
 }
 
-/// The place of a column's definition in its CREATE TABLE.
+/// Where a column's definition stands in its CREATE TABLE.
 struct Definition {
     name: String,
     /// From the end of the name to the end of the last token.

@@ -116,7 +116,8 @@ impl Reading<'_> {
         format!("the file does not create this table: {advice}")
     }
 
-    /// sqlite3 writes UTF-8, and copies any other bytes of a text. `--encoding` would garble the rest.
+    /// sqlite3 writes UTF-8, and copies any other bytes of a text. `--encoding` would garble the
+    /// rest.
     fn explain_encoding(&self, error: anyhow::Error) -> anyhow::Error {
         let message = format!("{error:#}");
         match message.strip_suffix(quire_base::text::ADVICE_UTF8) {
@@ -231,6 +232,7 @@ pub(super) fn load(
             check_start(&sqlite, piece).map_err(|error| reading.explain(error, piece.text))
         }
     };
+
     let split = if reading.options.escapes {
         statements::split(&mut dialects::mysql_quotes(dump), &mut visit)
     } else {
@@ -252,8 +254,9 @@ pub(super) fn load(
     Ok(findings)
 }
 
-/// Returns the table if `DROP TABLE IF EXISTS` removes rows. A dump begins each table so, and means
-/// that of an older database. Joined dumps, or MySQL's `T` and `t`, have one name twice.
+/// Returns the table if `DROP TABLE IF EXISTS` removes rows. A dump begins each table with that
+/// statement, meant for a table of an older database. If it meets rows here, two tables of the dump
+/// have one name, as in joined dumps, or with MySQL's `T` and `t`.
 fn overwritten_table(sqlite: &Connection, statement: &str) -> Option<String> {
     let mut tokens = lexer::tokens(statement);
     for word in ["DROP", "TABLE", "IF", "EXISTS"] {

@@ -17,7 +17,8 @@ use crate::data::files::remarks::{self, Finding};
 pub(super) struct Part<'a> {
     table: &'a Table,
     columns: &'a [Column],
-    /// False within a transaction of the shell's user.
+    /// True if the import begins its own transaction. False within one that the user of the shell
+    /// has begun, where a savepoint is used instead.
     is_own: bool,
     /// True from the begin to the commit.
     is_open: bool,

@@ -42,14 +42,14 @@ pub(crate) struct Load {
     /// The number of rows, if a rehearsal has counted them and printed the summary.
     rehearsed: Option<u64>,
     unfinished: Unfinished,
-    /// The place after the rows that an earlier command has stored.
+    /// The position after the rows that an earlier command has stored.
     start: Bookmark,
 }
 
 /// How far the commits have got.
 #[derive(Clone, Copy)]
 struct Progress {
-    /// The place after the file's rows that are stored, also by an earlier command.
+    /// The position after the file's rows that are stored, also by an earlier command.
     committed: Bookmark,
     /// Number of rows that this command has stored.
     inserted: u64,
@@ -60,7 +60,7 @@ struct Progress {
 /// The rows of one transaction.
 #[derive(Clone, Copy)]
 enum Extent {
-    /// More rows follow after this place.
+    /// More rows follow after this position.
     UpTo(Bookmark),
     Rest,
 }
@@ -70,7 +70,7 @@ enum Ending {
     Commit,
     /// Rolls the first part back.
     Trial,
-    /// The same after a failed commit, only to find the row that breaks a foreign key.
+    /// Like `Trial`, but after a failed commit, only to find the row that breaks a foreign key.
     Diagnosis,
 }
 
@@ -109,6 +109,7 @@ impl Load {
         }
         let notes =
             run.judge(findings, &file.options).map_err(|error| refusal(&file.name, &error))?;
+
         let mut load = Load {
             table,
             file: Arc::new(file),

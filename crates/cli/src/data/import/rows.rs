@@ -33,7 +33,7 @@ pub(super) struct Batch {
     pub lines: Vec<u64>,
     pub values: Vec<Value>,
     pub bytes: usize,
-    /// The place after the last row, if the batch ends a part.
+    /// The position after the last row, if the batch ends a transaction of `--commit-every`.
     pub end: Option<Bookmark>,
 }
 
@@ -187,6 +187,7 @@ impl RowFile {
                 to_skip -= 1;
                 return Ok(());
             }
+
             let sizes = row.iter().map(|value| match value {
                 Value::Text(text) => text.as_bytes().len(),
                 Value::Blob(blob) => blob.len(),
@@ -276,7 +277,7 @@ pub(super) fn refusal(name: &str, error: &anyhow::Error) -> anyhow::Error {
     anyhow!("{name}: {}; nothing was imported", advice(error))
 }
 
-/// Adds the way on to an error of the node, of SQLite or of the decoder, which know no options.
+/// Adds advice to an error of the node, of SQLite or of the decoder, which know no options.
 pub(super) fn advice(error: &anyhow::Error) -> String {
     let error = format!("{error:#}");
     let error = error.trim_end_matches(phrases::ADVICE_ROLLBACK);

@@ -52,6 +52,7 @@ impl Source {
         );
         let header = FileHeader::read(&header, rusqlite::version())
             .map_err(|why| anyhow!("{name} {why}"))?;
+
         // An absolute path is never taken for a URI, and the `-wal` of a link is at its target.
         let path = path.canonicalize().with_context(|| format!("cannot read {name}"))?;
         let journal = beside(&path, "-journal");
@@ -64,10 +65,13 @@ impl Source {
         };
         let lock = Connection::open_with_flags(&path, FLAGS).map_err(failed)?;
         functions(&lock).map_err(failed)?;
+
+        // A node takes no reserved bytes. VACUUM INTO writes a copy without them.
         if header.has_reserved_bytes {
             lock.execute("VACUUM INTO ?", [format!("{}?reserve=0", uri(copy))]).map_err(failed)?;
             return Source::open(copy, name, &copy.with_added_extension("2"), functions);
         }
+
         lock.execute_batch("BEGIN; SELECT count(*) FROM sqlite_schema").map_err(failed)?;
         // While this transaction reads with an empty WAL, no other program can change the file.
         if std::fs::metadata(beside(&path, "-wal")).is_ok_and(|wal| wal.len() > 0) {
@@ -77,6 +81,7 @@ impl Source {
             drop(to);
             return Source::open(copy, name, &copy.with_added_extension("2"), functions);
         }
+
         let ask = |pragma| lock.pragma_query_value(None, pragma, |row| row.get(0)).map_err(failed);
         let (page_size, pages): (u32, u32) = (ask("page_size")?, ask("page_count")?);
         let (has, needs) = (file.metadata()?.len(), u64::from(pages) * u64::from(page_size));

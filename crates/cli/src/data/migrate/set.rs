@@ -1,7 +1,7 @@
-//! `quire migrate 't_*'`: runs the migration of one database on each tenant of a set.
+//! `quire migrate 't_*'`: runs the migration on each tenant of a database set.
 //!
-//! Each tenant gets its files and their history in one transaction. So the command can be killed and
-//! repeated, but it is not atomic across tenants.
+//! Each tenant gets its files and their history in one transaction. So the command can be killed
+//! and repeated, but it is not atomic across tenants.
 //!
 //! *Invariant*: no database is created. A tenant that is dropped meanwhile would come back empty.
 
@@ -19,10 +19,12 @@ use quire_client::Client;
 use quire_schema::Replicated;
 use quire_schema::migrate::{self, Entry, Folder, Migration, Report, State};
 
-/// Times that the command lists the set, to meet tenants that were created, renamed or restored.
+/// Most times that the command lists the set, to find tenants that were created, renamed or
+/// restored meanwhile.
 const PASSES_MAX: usize = 20;
 
-/// A tenant's triggers and views run with the caller's role, and the tenant may have written them.
+/// Lowers the connection's role to `schema`. A tenant's triggers and views run with the caller's
+/// role, and the tenant may have written them.
 fn with_role_schema(name: &str) -> String {
     format!("{name}?role=schema")
 }

@@ -103,7 +103,7 @@ pub(super) async fn remove(args: &RemoveArgs) -> Result<()> {
     Ok(())
 }
 
-/// Silence proves nothing while no heartbeat can be written.
+/// A missing heartbeat proves nothing while no heartbeat can be written.
 async fn check_writable(client: &Client, database: &str) -> Result<()> {
     let mut session = client.database(database).session();
     session.query(&format!("PRAGMA busy_timeout = {}", LOOK_EVERY.as_millis()), ()).await?;
@@ -117,7 +117,8 @@ async fn check_writable(client: &Client, database: &str) -> Result<()> {
     Ok(())
 }
 
-/// The leader keeps the rows of members. This runs no SQL, because their gate may be closed.
+/// Refuses to remove the row of a cluster member, which the leader maintains. This runs no SQL,
+/// because the members' gate may be closed.
 async fn check_no_member(client: &Client, args: &RemoveArgs) -> Result<()> {
     let gate = super::ask(client).await?.filter(|gate| gate.database.to_string() == args.database);
     for node in gate.iter().flat_map(|gate| &gate.nodes) {

@@ -16,7 +16,8 @@ use crate::process::{progress_bar, say, unless_interrupted};
 use quire_client::Options;
 use quire_schema::{Database, Module, Rehearsed};
 
-/// A private copy that follows the rules of a node, while it gets the bytes of a database's file.
+/// A private copy of a database that is being filled with the bytes of its file. The finished copy
+/// runs SQL by the rules of a node.
 pub trait NewCopy {
     fn append(&mut self, bytes: &[u8]) -> Result<()>;
 
@@ -75,7 +76,7 @@ impl DataArgs {
     }
 }
 
-/// `name` is that of the data.
+/// `name` is the database or the dump, for messages.
 pub(super) async fn run(
     dir: &Path,
     module: Module,

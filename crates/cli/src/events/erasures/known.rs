@@ -1,7 +1,8 @@
-//! Tells whether the erasures of a replaced database can speak for the one that replaces it.
+//! Tells whether a replaced database has all erasures that apply to its replacement.
 //!
-//! An erasure keeps its row of `ev_key`. So a database that has gone on from a restored state knows
-//! all subjects of that state. One that an application has created again after a drop does not.
+//! An erasure keeps its row of `ev_key`. So a database that has continued from the restored state
+//! knows all subjects of that state. One that an application has created again after a drop does
+//! not.
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher as _, RandomState};

@@ -33,7 +33,8 @@ pub(crate) struct Sources<'a> {
     api: Api,
     client: Client,
     keys: &'a Identities,
-    /// `None` within if the command needs no cluster, and none answers.
+    /// Holds `None` if the cluster refuses to identify itself, or if the command needs no cluster
+    /// and none answers.
     running: OnceCell<Option<Running>>,
     surveys: Mutex<BTreeMap<String, Survey>>,
 }
@@ -46,7 +47,7 @@ struct Running {
 /// A saved state, and where it was found.
 pub(crate) struct Found {
     pub state: SavedState,
-    /// The directory of backups or archives, unless only the running cluster has named it.
+    /// The destination with the backups or archives, unless only the running cluster has named it.
     pub place: Option<Place>,
 }
 

@@ -47,7 +47,8 @@ pub struct BenchArgs {
     /// Operations to measure [default: all; with --check those that have a minimum]
     #[arg(long, value_name = "WORKLOADS", value_delimiter = ',')]
     workload: Vec<Workload>,
-    /// Numbers of concurrent clients [default: 1,8,64,256; for transfers 32; for page, tpcb and readwrite 1,16]
+    /// Numbers of concurrent clients [default: 1,8,64,256; for transfers 32; for page, tpcb and
+    /// readwrite 1,16]
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',',
           value_parser = clap::value_parser!(u16).range(1..=1000))]
     clients: Vec<u16>,
@@ -151,6 +152,7 @@ async fn until_stopped(
             why = stop.requested() => Err(anyhow::anyhow!("interrupted by {why}").into()),
         };
     }
+
     let found = ports::find(args.nodes).context("no free ports")?;
     let addresses: Vec<String> =
         found.iter().map(|port| format!("{}:{port}", ports::HOST)).collect();
@@ -227,6 +229,7 @@ async fn measure(args: &BenchArgs, addresses: &[String], scratch: &Path) -> Resu
 
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} (about {eta} more)")?;
     let bar = ProgressBar::new(cases.len() as u64 * u64::from(args.rounds)).with_style(style);
+
     let mut rounds = Measurements::default();
     for round in 1..=usize::from(args.rounds) {
         let mut done: Vec<Case> = Vec::new();

@@ -55,7 +55,8 @@ pub(crate) enum Workload {
     Select,
     /// Empty requests (Leader)
     Ping,
-    /// Concurrent transactions that read a balance, update two of 100,000 accounts, and insert a row
+    /// Concurrent transactions that read a balance, update two of 100,000 accounts, and insert a
+    /// row
     Transfer,
     /// The same, with a pause of 1 ms before each request
     TransferPause,

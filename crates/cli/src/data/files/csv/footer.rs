@@ -2,7 +2,8 @@
 //!
 //! A row has totals if both its label and its sums say so. If only one does, the user must decide.
 //!
-//! *Invariant*: a row that an export has marked is data, wherever it stands.
+//! *Invariant*: a row that `quire export` has marked, by quotes or `\N`, is data wherever it
+//! stands.
 
 use anyhow::Result;
 
@@ -59,7 +60,7 @@ fn is_label(word: &str) -> bool {
 /// first field of the row before.
 pub(super) fn may_have_totals(fields: [&str; 2], above: &str, row: &Comparison) -> bool {
     let has_label = |text: &&str| words(text).next_back().is_some_and(is_label);
-    // `Total Recall` needs more than its name.
+    // A first field such as `Total Recall` counts only if the row also has the sums.
     let has_weak_label = row.has_long_sums() && words(fields[0]).any(is_label);
     // A bank writes its closing balance in place of a date.
     let replaces_date = is_word(fields[0]) && dates::is_date(above.trim());
@@ -193,17 +194,20 @@ pub(super) struct Footer {
     /// The first field of the latest row of data. `None` before the first.
     above: Option<String>,
     has_gap: bool,
-    /// True when an empty row or a lone value has stood among the data, so that neither says much.
+    /// True when the data itself has had an empty row or a row with a single value. Another such
+    /// row is then no sign of a footer.
     is_sparse: bool,
     /// True after a row of data with a label of totals. `Total` is then one of a column's values.
     has_label: bool,
     first_width: Option<usize>,
     last_line: u64,
-    /// The first row if it has such a label, and a last row that also has the sums.
+    /// `leading` is the first row, if it has a label of totals. `totals` is the latest row, if it
+    /// has both the label and the sums.
     leading: Option<Record>,
     totals: Option<Record>,
     notes: Vec<Record>,
-    /// The first of the latest rows, if only one sign says that they are no data.
+    /// Where the last rows begin to be ambiguous: only one sign, such as a label or the sums, says
+    /// that they are no data.
     doubtful: Option<Example>,
 }
 
@@ -269,6 +273,8 @@ impl Footer {
         let label: Vec<&str> = record.filled().take(usize::from(is_open)).flat_map(words).collect();
         let has_label = label.iter().any(|word| is_label(word));
         let has_sums = if label.len() == 1 { row.has_sums() } else { row.has_long_sums() };
+
+        // With both signs the row has totals, unless more data follows.
         if has_label && has_sums && !self.has_label {
             self.totals = Some(record.clone());
             self.doubtful = None;
@@ -279,12 +285,15 @@ impl Footer {
             self.leading = Some(record.clone());
             self.sums = Sums::default();
         }
+
+        // With one sign the row is passed on, and the file is refused if no plain row follows it.
         let is_near = |doubt: &mut Example| record.line < doubt.line + BALANCES_MAX;
         let earlier = self.doubtful.take_if(is_near);
         let is_doubtful = is_open && self.above.is_some() && !self.has_label;
         self.doubtful =
             is_doubtful.then(|| earlier.unwrap_or(Example::new(record.line, &record.shown())));
         self.has_label |= has_label;
+
         // A program ends all rows alike. Otherwise `Doe, Jane,` may be a name and an empty field.
         if *self.first_width.get_or_insert(record.width()) != record.width() && !file.options.pad {
             remarks.add(remarks::UNEVEN_ROWS, record.line, "");

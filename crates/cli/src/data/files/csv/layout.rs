@@ -28,7 +28,7 @@ pub(super) struct Layout {
     pub has_header: bool,
     /// The rows above the header that are skipped, although the user has not asked for it.
     pub titles: Vec<Record>,
-    /// The refusal if `has_header` is a guess that the first rows speak against.
+    /// The refusal if `has_header` is a guess, and the first rows also suggest the opposite.
     pub doubt: Option<Remark>,
     /// The row below the header, if it has words where all later rows have numbers.
     pub units: Option<Record>,
@@ -58,6 +58,7 @@ pub(super) fn detect(
         }
         _ => None,
     };
+
     let given = options.separator.or(hint);
     let rows = options.skip.unwrap_or(hint.is_some().into());
     let above = skip(Records::new(input, given.unwrap_or(b','), options), rows, options)?;
@@ -68,6 +69,7 @@ pub(super) fn detect(
         Some(separator) => read(separator),
         None => choose(SEPARATORS.map(read).into())?,
     };
+
     let titles =
         if options.skip.is_some() || options.no_header { 0 } else { sample.titles(options)? };
     let has_header = options.header || !options.no_header && sample.is_header(titles, options)?;
@@ -163,7 +165,8 @@ fn has_own_years(row: &Record, others: &[Record]) -> bool {
         && data.all(|at| has_year(row, at) && !others.iter().any(|other| has_year(other, at)))
 }
 
-/// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below it.
+/// True when a name is an address, a boolean, or a code such as `A-1001`, like most values below
+/// it.
 fn is_like_values(first: &Record, others: &[Record], field: usize) -> bool {
     let is_address = |text: &str| text.contains("://") || text.contains('@') && text.contains('.');
     let is_boolean = |text: &str| is_any(text, &["true", "false"]);
@@ -267,7 +270,8 @@ impl<'a> Sample<'a> {
         votes.sum::<i32>() > 0
     }
 
-    /// True when only the first field of the first row is empty, as above the index of a data frame.
+    /// True when only the first field of the first row is empty, as above the index of a data
+    /// frame.
     fn begins_with_index(&self) -> bool {
         let Some((first, others)) = self.rows.split_first() else { return false };
         let has_index = |row: &Record| !row.field(0).0.is_empty();
@@ -356,6 +360,7 @@ impl<'a> Sample<'a> {
         {
             return Ok(0);
         }
+
         let doubt = |at: usize| {
             let (title, line) = (self.show(0), top[at].line);
             bail!(
@@ -370,18 +375,22 @@ impl<'a> Sample<'a> {
         let follows_gap = |at: usize| at > 0 && top[at].line > top[at - 1].line + 1;
         let is_named = |at: usize| filled > 1 && self.named(&top[at]) >= filled;
         let is_header = |at: &usize| is_named(*at) || has_words(*at) && heads_data(*at);
+
         // A line such as `Exported,2026-01-31` is as full as a row of a narrow table.
         if let Some(later) = (at..top.len()).find(is_header).filter(|later| *later > at)
             && (is_named(later) || self.table.is_empty() && follows_gap(later))
         {
             return doubt(later);
         }
+
         // A header with a column too few is no title.
         let is_short = top[..at].iter().all(|row| row.filled().count() <= (filled / 2).max(2));
         let is_comment = top[0].field(0).0.starts_with('#');
         // Several rows with several fields may be data.
         let is_table = top[..at].iter().filter(|row| row.width() > 1).count() > 1 && !is_comment;
         let is_plain = |at: &usize| is_full(&top[*at]) && !top[*at].field(0).0.starts_with("# ");
+
+        // `at` is the first full row. If those above it may be a title or data, the user decides.
         match at {
             0 if self.width == 1 && self.table.is_empty() && !options.as_sqlite3 => {
                 let next = (1..top.len()).find(is_plain);

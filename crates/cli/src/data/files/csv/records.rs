@@ -232,6 +232,8 @@ impl<'a> Records<'a> {
             self.input.consume(1);
             first = self.peek()?;
         }
+
+        // Blanks before an opening quote are no part of the value.
         let is_quoted = first.is_some() && first == self.quote;
         if is_quoted {
             text.truncate(start);
@@ -239,6 +241,7 @@ impl<'a> Records<'a> {
             // The parser must know that the field has begun.
             self.parser.read_field(b" ", &mut self.parsed);
         }
+
         self.raw.clear();
         let (is_last, has_end) = loop {
             let input = self.input.fill_buf()?;

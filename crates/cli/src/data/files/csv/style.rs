@@ -1,4 +1,5 @@
-//! The blanks, quotes and backslashes of a CSV file. Only the whole file shows whether they are data.
+//! The blanks, quotes and backslashes of a CSV file. Only the whole file shows whether they are
+//! data.
 
 use super::records::Record;
 use super::table::CsvFile;
@@ -12,9 +13,11 @@ pub(super) struct Style<'a> {
     /// Number of fields that follow a separator, and of those that then begin with a blank.
     later_fields: u64,
     after_blank: u64,
-    /// For each field: the number of values, of those in single quotes, and the first of the latter.
+    /// For each field: the number of values, of those in single quotes, and the first of the
+    /// latter.
     single_quotes: Vec<(u64, u64, Option<Example>)>,
-    /// A value with quotes as data, and one in quotes.
+    /// `has_bare_quote` is true after a quote within an unquoted value. `quoted` is the first value
+    /// in quotes.
     has_bare_quote: bool,
     quoted: Option<Example>,
     /// True after `\N` beyond the first field, where no export writes it.
@@ -25,7 +28,7 @@ pub(super) struct Style<'a> {
     has_other_backslash: bool,
 }
 
-/// The blanks that are layout.
+/// The blanks that only align the file, and are removed from the values.
 #[derive(Clone, Copy)]
 pub(super) struct Blanks {
     after_separators: bool,

@@ -49,6 +49,7 @@ pub(super) struct CsvFile {
 impl CsvFile {
     pub(crate) fn new(open: Open<'_>, table: &[Column], options: &Options) -> Result<CsvFile> {
         let layout = layout::detect(&mut *open()?, table, options)?;
+
         let mut first;
         let mut first_data;
         {
@@ -92,6 +93,7 @@ impl CsvFile {
             0 => (first.width(), first.width()),
             given => (given, given),
         };
+
         let options = Options { quotes_all, ..options.clone() };
         let takes_empty_lines =
             !matches!(table, [column] if column.is_not_null && column.kind != Kind::Text);
@@ -140,7 +142,8 @@ impl CsvFile {
 
     /// Fails if the lines of `--skip-last` begin within `last`, the last row that was read.
     fn check_not_split(&self, last: &Record) -> Result<()> {
-        // A line end that stands for an escape is no line of the file.
+        // With `--escapes`, a line end in a value may come from `\n`, and is then no line of the
+        // file.
         let further_lines = last.line + 1..=last.last_line();
         if further_lines.contains(&self.end_line) && !self.options.escapes {
             bail!(
@@ -255,7 +258,7 @@ impl CsvFile {
                 remarks.add(remarks::SKIPPED_LINE, line, &record.shown());
                 continue;
             }
-            // In a list, quotes that its header lacks say that a word is a value.
+            // In a file of one column, quotes that the header lacks mark a word as a value.
             let is_marked = record.field(0) == (field::NULL, false)
                 || first.width() == 1 && record.field(0).1 && !first.field(0).1;
             if header_words > 0 && !is_marked && self.has_names_of_header(&record) {
@@ -400,7 +403,9 @@ impl CsvFile {
     }
 }
 
-/// True for a text as two stray quotes in one column would leave it. In prose, a blank follows a comma.
+/// True for a quoted text that seems to have swallowed whole rows, as two stray quotes in one
+/// column cause: it has a row's separators for each line end. A separator before a blank does not
+/// count, because that is how prose has its commas.
 pub(super) fn holds_rows(text: &str, separator: u8, width: usize) -> bool {
     let parts = text.split(char::from(separator)).skip(1);
     let separators = parts.filter(|part| !part.starts_with(char::is_whitespace)).count();

@@ -1,7 +1,7 @@
 //! Writes rows as CSV or TSV.
 //!
-//! *Invariant*: each form is chosen by asking the reader, so an import into a table with the same
-//! types gives equal rows, and refuses none.
+//! *Invariant*: how a value is written is chosen by asking the import's [`Reader`]. So an import
+//! into a table with the same types gives equal rows, and refuses none.
 
 use std::fmt::Write as _;
 
@@ -27,7 +27,7 @@ pub struct Writer {
     /// The names of the columns, without a `'` at their start.
     names: Vec<String>,
     separator: u8,
-    /// Those of the import that reads the file.
+    /// The options of the import that will read the file.
     options: Options,
     /// The fields of the current row, each with a flag for its quotes.
     fields: Vec<(String, bool)>,
@@ -112,7 +112,7 @@ impl Writer {
         if matches!(value, ValueRef::Blob(_)) {
             return;
         }
-        // A fourth digit shows that the point of 1.125 groups no thousands.
+        // A fourth decimal, as in `1.1250`, shows that the point does not group thousands.
         if self.separator != b','
             && !column.is_searched
             && text.contains('.')
@@ -120,7 +120,8 @@ impl Writer {
         {
             text.push('0');
         }
-        // Digits alone mean bytes in a BLOB column, and perhaps a day in one for dates.
+        // Digits alone mean bytes in a BLOB column, and perhaps a day in a date column. A `+` makes
+        // them a number.
         let may_be_day = column.is_date && (text.len() == 8 || dates::may_be_day_count(text));
         if (column.kind == Kind::Blob || may_be_day) && !text.starts_with('-') {
             text.insert(0, '+');

@@ -1,7 +1,7 @@
 //! The words for true and false.
 //!
-//! *Invariant*: any but `true` and `false` change only a column that is BOOLEAN, or that the user
-//! has named. `NO` may be a country, and `2` an amount.
+//! *Invariant*: words other than `true` and `false` are converted only in a column that is BOOLEAN,
+//! or that the user has named. `NO` may be a country, and `2` an amount.
 
 use quire_base::sql::lexer::is_any;
 
@@ -51,7 +51,7 @@ impl Booleans {
     }
 
     pub(crate) fn value_of(&self, text: &str) -> Option<bool> {
-        // pandas writes 2.0 in a column that has a gap.
+        // pandas writes 2.0 for 2 in a column with a missing value.
         let is = |word: &str| {
             word.eq_ignore_ascii_case(text)
                 || number(word).is_some_and(|it| number(text) == Some(it))

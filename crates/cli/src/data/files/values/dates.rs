@@ -36,7 +36,7 @@ const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 const UTC_NAMES: [&str; 3] = ["UTC", "GMT", "Z"];
 
-/// `+05:30` or `+00`, and `+0530`.
+/// Patterns for `+0530`, and for `+05:30` or `+00`.
 const OFFSETS: [&str; 2] = ["%z", "%:::z"];
 
 /// The longest date has a weekday, a month, nanoseconds and a zone.
@@ -204,7 +204,8 @@ impl Moment {
         }
     }
 
-    /// Takes the time of day. Returns `None` if that has no meaning, or SQLite cannot read its offset.
+    /// Takes the time of day. Returns `None` if that has no meaning, or SQLite cannot read its
+    /// offset.
     fn of(parsed: &BrokenDownTime, offset: Option<Offset>) -> Option<Moment> {
         let time = parsed.to_time().ok()?;
         let has_time = parsed.hour().is_some();

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use quire_client::Value;
 
-/// What may stand before or after a number. A lone letter is missing, because of `12a` and `5k`.
+/// What may stand before or after a number. No single letter is listed, because of `12a` and `5k`.
 const UNITS: &[&str] = &[
     "$", "€", "£", "¥", "￥", "₹", "₽", "₩", "₺", "₪", "₫", "₴", "₦", "₱", "฿", "US$", "R$", "A$",
     "C$", "kr", "kr.", "zł", "Kč", "Ft", "Rs", "Rs.", "AUD", "BRL", "CAD", "CHF", "CNY", "CZK",
@@ -79,7 +79,7 @@ pub(crate) enum Look {
     Formatted,
     /// `+49`, `12E3` and `(212)` are codes, unless their column shows amounts.
     Either,
-    /// `555 123 456` is a code if all its neighbours are as long.
+    /// `555 123 456` is a code if all values of its column are as long.
     Spaced,
     /// As a number, it would lose leading zeros or last digits.
     Code,
@@ -124,7 +124,7 @@ pub(crate) fn parse(text: &str, decimal: Decimal) -> Option<Number<'_>> {
     Some(Number { amount: Amount::Integer(integer), look, unit: "", fraction: "" })
 }
 
-/// What one look at a text shows. Most fields of a file need no second one.
+/// The result of a quick scan of a text. For most fields it spares the full parser.
 enum Shape<'a> {
     /// Such as `-12.50`, with so few digits that a float keeps them.
     Short {
