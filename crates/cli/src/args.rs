@@ -12,8 +12,7 @@ use toml::Value;
 
 use quire_base::quorum::{ELECTION_PATIENCE, MAJORITY_ADVICE};
 use quire_client::{Client, DriverError, Options};
-use quire_config::{Config, duration, local, split_addresses};
-use quire_config::{LogFormat, Override};
+use quire_config::{Config, Override, duration, local, split_addresses};
 
 use super::credentials;
 use super::process::{CommandError, note};
@@ -52,15 +51,6 @@ pub enum Format {
     Text,
     /// One JSON object per line
     Json,
-}
-
-impl From<Format> for LogFormat {
-    fn from(format: Format) -> LogFormat {
-        match format {
-            Format::Text => LogFormat::Text,
-            Format::Json => LogFormat::Json,
-        }
-    }
 }
 
 /// Action of a node if another member has a later schema.

@@ -66,7 +66,7 @@ pub enum Command {
     Sql(Box<sql::SqlArgs>),
 
     /// List, create, rename and drop databases
-    Database(database::DatabaseArgs),
+    Database(database::ListingArgs<database::DatabaseCommand>),
     /// Make a database from an SQLite file or a dump, or fill a table from CSV or JSON
     Import(Box<import::ImportArgs>),
     /// Write a database as SQL, or a table as CSV, TSV or JSON
@@ -124,7 +124,7 @@ pub enum Command {
     /// List the event logs of a database; append, read and follow events
     Events(Box<AdminArgs<logs::EventsCommand>>),
     /// List the leases of an application, or end one
-    Leases(leases::LeasesArgs),
+    Leases(database::ListingArgs<leases::LeasesCommand>),
     /// List, retry, reset and rebuild the projections of an application
     Projections(projections::ProjectionsArgs),
     /// List the erased subjects of an application, or erase them again after a restore

@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 use crate::output::escape::{Escaped, one_line};
 use quire_config::{Log, LogFormat};
 
-use super::args::LogArgs;
+use super::args::{Format, LogArgs};
 use super::process::CommandError;
 
 /// Starts logging. The caller does this once, before anything logs.
@@ -55,7 +55,10 @@ impl<'a> FormatFields<'a> for EscapedFields {
 /// Starts logging for the client commands. The default level is `warn`.
 pub fn start_client(args: &LogArgs) -> Result<(), CommandError> {
     start(&Log {
-        format: args.log_format.map_or(LogFormat::Text, Into::into),
+        format: match args.log_format {
+            Some(Format::Json) => LogFormat::Json,
+            Some(Format::Text) | None => LogFormat::Text,
+        },
         level: args.log_level.clone().unwrap_or_else(|| "warn".to_owned()),
         ..Log::default()
     })

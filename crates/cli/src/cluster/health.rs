@@ -44,12 +44,7 @@ pub struct HealthArgs {
 
 pub(crate) async fn run(args: &HealthArgs) -> anyhow::Result<()> {
     let addresses = args.server.addresses();
-    let answers = addresses.iter().map(|address| {
-        let state = async move {
-            if args.live { Ok(Default::default()) } else { state(address, args).await }
-        };
-        join(check_one(address, args), state)
-    });
+    let answers = addresses.iter().map(|it| join(check_one(it, args), state(it, args)));
 
     let (mut troubles, mut findings) = (Vec::new(), BTreeSet::new());
     let mut clusters = BTreeSet::new();
@@ -121,6 +116,9 @@ async fn check_one(address: &str, args: &HealthArgs) -> anyhow::Result<String> {
 /// Returns the cluster and the warnings of one node. Fails for a node without HTTP, as in
 /// libdqlite.
 async fn state(address: &str, args: &HealthArgs) -> anyhow::Result<(Option<String>, Vec<String>)> {
+    if args.live {
+        return Ok(Default::default());
+    }
     let api = Api { addresses: vec![address.to_owned()], timeout: args.timeout };
     let cluster: ClusterState = api.get_as("/cluster").await?;
     let mut warnings: Vec<String> =

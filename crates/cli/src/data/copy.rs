@@ -8,14 +8,13 @@ use hyper::Method;
 use serde_json::json;
 
 use super::database::{explain, granted_on, look_up_users};
-use super::sets::SetRoles;
+use super::sets::{SetRoles, digest_if_exists};
 use crate::api::Api;
 use crate::api::answers::Imported;
 use crate::output::table::Output;
 use crate::process::{note, unless_interrupted};
 use quire_base::DatabaseName;
-use quire_client::wire::code;
-use quire_client::{Client, DriverError};
+use quire_client::Client;
 
 /// The answer comes at the end of the copy. So its time limit grows by this for each page.
 const PAGE_MAX: Duration = Duration::from_millis(5);
@@ -30,16 +29,12 @@ pub(super) async fn run(
 ) -> Result<()> {
     DatabaseName::new(from)?;
     DatabaseName::new(to)?;
-    let pages = match client.digest(from, false).await {
-        Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => {
-            bail!("there is no database {from}")
-        }
-        digest => u32::try_from(digest.map_err(explain)?.pages)?,
-    };
+    let digest = digest_if_exists(client, from).await.map_err(explain)?;
+    let pages = digest.with_context(|| format!("there is no database {from}"))?.pages;
 
     // On the leader, the pages need not cross the network before they enter the log.
     let addresses = vec![client.address_in_use().await?];
-    let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * pages };
+    let api = Api { addresses, timeout: COPY_MAX + PAGE_MAX * u32::try_from(pages)? };
     let path = format!("/db/{from}/copy");
     let copy = async { Ok(api.call_as(Method::POST, &path, json!({ "to": to })).await) };
     let Imported { bytes, version, .. } = match unless_interrupted(copy).await {

@@ -58,14 +58,14 @@ impl ClusterArgs {
 }
 
 #[derive(Clone, Debug, Args)]
-pub struct DatabaseArgs {
+pub struct ListingArgs<C: Subcommand> {
     #[command(flatten)]
-    cluster: ClusterArgs,
+    pub(crate) cluster: ClusterArgs,
     /// Output format of the list
     #[arg(long, global = true, value_enum, default_value_t)]
-    mode: Mode,
+    pub(crate) mode: Mode,
     #[command(subcommand)]
-    command: DatabaseCommand,
+    pub(crate) command: C,
 }
 
 #[derive(Clone, Debug, Subcommand)]
@@ -112,7 +112,7 @@ fn parse_set(text: &str) -> Result<DatabaseSet, InvalidDatabaseSet> {
     DatabaseSet::parse(text)?.ok_or(InvalidDatabaseSet)
 }
 
-pub(crate) async fn run(args: &DatabaseArgs) -> Result<()> {
+pub(crate) async fn run(args: &ListingArgs<DatabaseCommand>) -> Result<()> {
     let mut output = Output::stdout(args.mode);
     execute(&args.cluster.client()?, &args.command, &mut output).await
 }
@@ -298,11 +298,8 @@ pub(crate) async fn list_one_by_one(client: &Client, set: &DatabaseSet) -> Resul
     names.sort();
     let mut listed = Vec::new();
     for name in names {
-        let digest = match client.digest(&name, false).await {
-            // The database was dropped since the first request.
-            Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => continue,
-            digest => digest?,
-        };
+        // The database may have been dropped since the first request.
+        let Some(digest) = sets::digest_if_exists(client, &name).await? else { continue };
         listed.push(Listed {
             name,
             id: digest.database,

@@ -14,7 +14,7 @@ use crate::api::answers::{DatabasePage, Listed, Users};
 use crate::process::{note, plural};
 use quire_base::{DatabaseName, DatabaseSet, Permission, limits};
 use quire_client::wire::code;
-use quire_client::{Client, DriverError};
+use quire_client::{Client, Digest, DriverError};
 
 /// Tenants that a command works on at the same time.
 const AT_ONCE: usize = 8;
@@ -67,10 +67,16 @@ pub(crate) fn no_match(set: &DatabaseSet) -> anyhow::Error {
 
 /// True if the database exists. Asks for no other.
 pub(crate) async fn exists(client: &Client, name: &str) -> Result<bool, DriverError> {
+    Ok(digest_if_exists(client, name).await?.is_some())
+}
+
+pub(super) async fn digest_if_exists(
+    client: &Client,
+    name: &str,
+) -> Result<Option<Digest>, DriverError> {
     match client.digest(name, false).await {
-        Ok(_) => Ok(true),
-        Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => Ok(false),
-        Err(error) => Err(error),
+        Err(DriverError::Sqlite { code: code::DUMP_NOTFOUND, .. }) => Ok(None),
+        digest => digest.map(Some),
     }
 }
 

@@ -5,7 +5,7 @@
 use anyhow::Result;
 use bytes::Bytes;
 
-use quire_client::{Client, DriverError, Import, ImportTarget};
+use quire_client::{Client, DriverError, ImportTarget};
 
 use super::database::{explain, warn_of_failing_archive};
 use crate::events::restored;
@@ -52,7 +52,7 @@ pub async fn upload(
     client: &Client,
     mut target: ImportTarget,
     restored: Option<Restored<'_>>,
-    next: impl AsyncFnMut() -> Result<Option<Bytes>>,
+    mut next: impl AsyncFnMut() -> Result<Option<Bytes>>,
 ) -> Result<u64> {
     let name = target.name.to_string();
     let bytes = u64::from(target.pages) * u64::from(target.page_size);
@@ -67,7 +67,12 @@ pub async fn upload(
         unless_interrupted(async { client.import(target).await.map_err(explain) }).await?;
     let mut is_finishing = false;
     let sent = unless_interrupted(async {
-        let progress = send(&mut import, if shows_progress { bytes } else { 0 }, next).await?;
+        let progress = progress_bar(if shows_progress { bytes } else { 0 });
+        while let Some(pages) = next().await? {
+            let bytes = pages.len() as u64;
+            import.send(pages).await?;
+            progress.inc(bytes);
+        }
         progress.set_message("checking");
         is_finishing = true;
         match digest {
@@ -108,17 +113,3 @@ pub(crate) const UNCHANGED: &str = "; nothing was changed";
 
 /// Time limit for removing a failed import.
 const CANCEL_MAX: std::time::Duration = std::time::Duration::from_secs(5);
-
-async fn send(
-    import: &mut Import,
-    bytes: u64,
-    mut next: impl AsyncFnMut() -> Result<Option<Bytes>>,
-) -> Result<indicatif::ProgressBar> {
-    let progress = progress_bar(bytes);
-    while let Some(pages) = next().await? {
-        let bytes = pages.len() as u64;
-        import.send(pages).await?;
-        progress.inc(bytes);
-    }
-    Ok(progress)
-}

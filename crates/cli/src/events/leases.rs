@@ -3,29 +3,18 @@
 //! *Invariant*: the end of a lease raises its fence. So its owner can commit no fenced write.
 
 use anyhow::{Result, ensure};
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
-use crate::output::table::{Mode, Output};
+use crate::output::table::Output;
 use quire_client::Value;
 use quire_events::db::Cluster;
 use quire_events::{lease, schema};
 
-use crate::data::database::ClusterArgs;
+use crate::data::database::ListingArgs;
 use crate::process::say;
 
-#[derive(Clone, Debug, Args)]
-pub struct LeasesArgs {
-    #[command(flatten)]
-    cluster: ClusterArgs,
-    /// Output format of the list
-    #[arg(long, global = true, value_enum, default_value_t)]
-    mode: Mode,
-    #[command(subcommand)]
-    command: LeasesCommand,
-}
-
 #[derive(Clone, Debug, Subcommand)]
-enum LeasesCommand {
+pub enum LeasesCommand {
     /// List the leases that have an owner
     List {
         /// Name of the database
@@ -43,7 +32,7 @@ enum LeasesCommand {
     },
 }
 
-pub(crate) async fn run(args: &LeasesArgs) -> Result<()> {
+pub(crate) async fn run(args: &ListingArgs<LeasesCommand>) -> Result<()> {
     let client = args.cluster.client_no_create()?;
     let (LeasesCommand::List { database, .. } | LeasesCommand::End { database, .. }) =
         &args.command;

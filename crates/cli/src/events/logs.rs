@@ -38,13 +38,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, Subcommand)]
 pub enum EventsCommand {
     /// List the logs, with the number of the last event of each
-    List {
-        /// Name of the database
-        database: String,
-        /// Output format of the list
-        #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
-    },
+    List(ListArgs),
     /// Append one event; the database, the tables and the log are created if they are missing
     Append(AppendArgs),
     /// Print events, one line of JSON for each
@@ -64,13 +58,7 @@ pub enum EventsCommand {
     /// Print events like read, and then each new event
     Follow(Selection),
     /// List the checkpoints of consumers, and how many events each is behind
-    Checkpoints {
-        /// Name of the database
-        database: String,
-        /// Output format of the list
-        #[arg(long, value_enum, default_value_t)]
-        mode: Mode,
-    },
+    Checkpoints(ListArgs),
     /// Remove a log with all its events; its readers then get an error
     Drop {
         /// Name of the database
@@ -78,6 +66,15 @@ pub enum EventsCommand {
         /// Name of the log
         log: String,
     },
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct ListArgs {
+    /// Name of the database
+    database: String,
+    /// Output format of the list
+    #[arg(long, value_enum, default_value_t)]
+    mode: Mode,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -150,7 +147,9 @@ pub(crate) async fn run(args: &AdminArgs<EventsCommand>) -> Result<(), CommandEr
         Ok(Arc::new(Cluster::new(client.database(database))))
     };
     let done = match &args.command {
-        EventsCommand::List { database, mode } => list(&*open(database, false)?, *mode).await,
+        EventsCommand::List(ListArgs { database, mode }) => {
+            list(&*open(database, false)?, *mode).await
+        }
         EventsCommand::Append(event) => {
             let body = event.body().map_err(|error| CommandError::Usage(format!("{error:#}")))?;
             append(open(&event.database, true)?, &event.log, body.as_bytes()).await
@@ -167,7 +166,7 @@ pub(crate) async fn run(args: &AdminArgs<EventsCommand>) -> Result<(), CommandEr
         EventsCommand::Follow(selection) => {
             follow(open(&selection.database, false)?, &args.cluster.api(), selection).await
         }
-        EventsCommand::Checkpoints { database, mode } => {
+        EventsCommand::Checkpoints(ListArgs { database, mode }) => {
             checkpoints::list(open(database, false)?, *mode).await
         }
         EventsCommand::Drop { database, log } => drop_log(&args.cluster.api(), database, log).await,

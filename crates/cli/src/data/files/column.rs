@@ -10,13 +10,14 @@ use super::values::numbers::Decimal;
 pub(super) const COLUMNS_MAX: usize = 2000;
 
 /// What a column holds, by its declared type.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Kind {
     Number,
     /// A type such as DATE or UUID. Text is usual here, but SQLite converts what reads as a number.
     Loose,
     Text,
     Blob,
+    #[default]
     Any,
 }
 
@@ -48,7 +49,7 @@ pub struct Spelling {
     pub null: Option<String>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Column {
     pub name: String,
     pub declared: String,
@@ -96,14 +97,7 @@ impl Column {
             is_real,
             is_integer: has(&["INT"]),
             is_boolean: has(&["BOOL"]),
-            is_not_null: false,
-            may_lack_type: false,
-            is_searched: false,
-            default: None,
-            awaits_type: false,
-            is_bare: false,
-            sample: Sample::Missing,
-            spelling: Spelling::default(),
+            ..Column::default()
         }
     }
 
