@@ -85,7 +85,7 @@ pub struct NodeArgs {
     /// Data directory
     #[arg(long, value_name = "DIR")]
     pub dir: Option<String>,
-    /// This node's id [default: its place in --cluster, 1 with --bootstrap, or a random number]
+    /// This node's id [default: its position in --cluster, 1 with --bootstrap, or a random number]
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(..=ID_MAX))]
     pub id: Option<u64>,
     /// Address for the other members, and to listen on: host:port, a Unix socket's path, or @name

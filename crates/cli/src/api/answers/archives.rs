@@ -32,6 +32,7 @@ pub struct ArchiveStatus {
     pub gaps: Vec<u64>,
     pub error: Option<String>,
     /// The alarm that `quire health` shows for this archive.
+    #[serde(rename = "concern")]
     pub concern: Option<String>,
     /// True when the cluster's keys of today suffice to restore the newest version.
     pub has_current_keys: bool,
