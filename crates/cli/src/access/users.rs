@@ -187,8 +187,8 @@ pub(crate) async fn user(api: &Api, command: &UserCommand, check: CheckAccounts)
         }
         UserCommand::Export { file } => saved::export(api, file).await?,
         UserCommand::Import { file, no_schedules, keep_tokens } => {
-            let wish = saved::Wish { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
-            saved::import(api, file, wish, check).await?
+            let options = saved::Wish { with_schedules: !no_schedules, keeps_tokens: *keep_tokens };
+            saved::import(api, file, options, check).await?
         }
     }
     Ok(())

@@ -59,8 +59,8 @@ pub async fn upload(
     let replaces = target.replace;
     let digest = restored.as_ref().map(|it| it.digest);
     let shows_progress = restored.as_ref().is_none_or(|it| it.shows_progress);
-    if let Some(Restored { mark, .. }) = restored {
-        target.name = format!("{name}{mark}").into();
+    if let Some(restored) = restored {
+        target.name = format!("{name}{}", restored.mark).into();
     }
 
     let mut import =

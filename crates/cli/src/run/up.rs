@@ -24,7 +24,7 @@ use super::signals::StopSignals;
 use crate::args::LogArgs;
 use crate::process::{CommandError, block_on_detached, say};
 
-const MARK: &str = "up.toml";
+const LAYOUT_FILE: &str = "up.toml";
 
 /// Number of the directory format that this build reads and writes. Stored in `up.toml`.
 const FORMAT: u32 = 1;
@@ -144,7 +144,7 @@ fn program() -> String {
 /// Reads and locks `up.toml`. Returns `None` if the directory is empty or missing.
 fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
     let name = dir.display();
-    let path = dir.join(MARK);
+    let path = dir.join(LAYOUT_FILE);
     let unusable = |error: std::io::Error| {
         let advice = "choose another directory with --dir";
         CommandError::Usage(format!("{name} cannot be used ({error}): {advice}"))
@@ -156,7 +156,7 @@ fn look(dir: &Path) -> Result<Option<(Mark, File)>, CommandError> {
                 Ok(None)
             } else {
                 Err(CommandError::Usage(format!(
-                    "{name} is not empty and not a directory of `quire up` (it has no {MARK}): \
+                    "{name} is not empty and not a directory of `quire up` (it has no {LAYOUT_FILE}): \
                      choose another with --dir"
                 )))
             };
@@ -263,13 +263,13 @@ fn prepare(args: &UpArgs, mark: Mark, lock_before: Option<File>) -> Result<File,
         // so that after a crash here the next `quire up` still recognizes the directory.
         for entry in std::fs::read_dir(&args.dir).with_context(|| format!("{:?}", args.dir))? {
             let path = entry.context("cannot read the directory")?.path();
-            if path.file_name().is_some_and(|name| name != MARK) {
+            if path.file_name().is_some_and(|name| name != LAYOUT_FILE) {
                 remove(&path).with_context(|| format!("cannot remove {}", path.display()))?;
             }
         }
     }
 
-    let path = args.dir.join(MARK);
+    let path = args.dir.join(LAYOUT_FILE);
     let at = || format!("cannot write {}", path.display());
     create_private_dir(&args.dir).with_context(at)?;
     let text = toml::to_string(&mark).with_context(at)?;
@@ -292,7 +292,9 @@ fn remove(path: &Path) -> std::io::Result<()> {
 mod tests {
     use std::path::Path;
 
-    use super::{CommandError, FORMAT, MARK, Mark, UpArgs, decide, how_to_connect, look, prepare};
+    use super::{
+        CommandError, FORMAT, LAYOUT_FILE, Mark, UpArgs, decide, how_to_connect, look, prepare,
+    };
 
     fn args(dir: &Path) -> UpArgs {
         UpArgs { dir: dir.to_owned(), ..UpArgs::default() }
@@ -376,7 +378,7 @@ mod tests {
             )
         );
         drop(held);
-        std::fs::write(dir.join(MARK), "format = 2\nnodes = 3\nshards = 4\n").unwrap();
+        std::fs::write(dir.join(LAYOUT_FILE), "format = 2\nnodes = 3\nshards = 4\n").unwrap();
         assert_eq!(
             usage(look(&dir)),
             format!(

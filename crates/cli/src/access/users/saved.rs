@@ -159,14 +159,19 @@ async fn withhold_grants(api: &Api, accounts: &mut Json, holders: &Holders) -> R
     Ok(withheld)
 }
 
-pub(super) async fn import(api: &Api, path: &Path, wish: Wish, check: CheckAccounts) -> Result<()> {
+pub(super) async fn import(
+    api: &Api,
+    path: &Path,
+    options: Wish,
+    check: CheckAccounts,
+) -> Result<()> {
     let saved = read(path, check).with_context(|| path.display().to_string())?;
     let Saved { mut accounts, schedules, recipients: keys, holders, .. } = saved;
-    let with_schedules = wish.with_schedules;
+    let with_schedules = options.with_schedules;
     // Fails early for a caller that is no admin.
     let was_open = api.get_as::<Users>("/users").await?.access == Access::Open;
 
-    let withheld = match holders.as_ref().filter(|_| !wish.keeps_tokens) {
+    let withheld = match holders.as_ref().filter(|_| !options.keeps_tokens) {
         Some(holders) => withhold_grants(api, &mut accounts, holders).await?,
         None => Vec::new(),
     };

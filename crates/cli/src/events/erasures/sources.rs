@@ -109,15 +109,15 @@ impl<'a> Sources<'a> {
         let scratch = (self.keys, &*scratch::directory());
         let mut is_complete = false;
         let mut surveys = self.surveys.lock().await;
-        for place in &places {
-            let survey = match surveys.entry(place.to_string()) {
+        for destination in &places {
+            let survey = match surveys.entry(destination.to_string()) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(Survey::read(place, None).await?),
+                Entry::Vacant(new) => new.insert(Survey::read(destination, None).await?),
             };
             ensure!(
-                own_places.iter().all(|it| it.to_string() != place.to_string())
+                own_places.iter().all(|it| it.to_string() != destination.to_string())
                     || survey.lines.iter().any(|it| it.cluster() == own),
-                "the cluster archives {} to {place}, but this machine does not see those files",
+                "the cluster archives {} to {destination}, but this machine does not see those files",
                 state.name
             );
             is_complete |= state.read_archived(survey, (own, &read), scratch, subjects).await?;

@@ -152,7 +152,7 @@ impl Blanks {
     }
 
     pub(super) fn description(self) -> Option<String> {
-        let place = if self.around_values { "around values" } else { "after separators" };
-        (self.around_values || self.after_separators).then(|| format!("blanks {place} removed"))
+        let location = if self.around_values { "around values" } else { "after separators" };
+        (self.around_values || self.after_separators).then(|| format!("blanks {location} removed"))
     }
 }
