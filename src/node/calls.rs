@@ -78,20 +78,14 @@ pub(crate) enum Joined {
 }
 
 fn encode_joined(joined: &Joined) -> Bytes {
-    let number;
-    let (kind, text) = match joined {
-        Joined::Answered(JoinAnswer::Member { entries }) => {
-            number = entries.to_string();
-            (MEMBER, number.as_str())
-        }
-        Joined::Answered(JoinAnswer::Removed) => (REMOVED, ""),
-        Joined::Answered(JoinAnswer::Refused(why)) => (REFUSED, why.as_str()),
-        Joined::Answered(JoinAnswer::Runs(at)) => (RUNS, at.as_str()),
-        Joined::AskLeader(leader) => (ASK_LEADER, leader.as_str()),
-    };
-    let mut out = vec![kind];
-    out.extend(text.as_bytes());
-    out.into()
+    let encode = |kind, text: &str| [&[kind], text.as_bytes()].concat().into();
+    match joined {
+        Joined::Answered(JoinAnswer::Member { entries }) => encode(MEMBER, &entries.to_string()),
+        Joined::Answered(JoinAnswer::Removed) => encode(REMOVED, ""),
+        Joined::Answered(JoinAnswer::Refused(why)) => encode(REFUSED, why),
+        Joined::Answered(JoinAnswer::Runs(at)) => encode(RUNS, at),
+        Joined::AskLeader(leader) => encode(ASK_LEADER, leader),
+    }
 }
 
 pub(crate) fn decode_joined(bytes: &[u8]) -> Result<Joined, Malformed> {
@@ -121,13 +115,18 @@ pub(crate) struct Hooks {
     /// Value of `cluster` in the configuration: the addresses of the *founders*, the nodes that
     /// create the cluster together.
     list: Vec<String>,
-    member: OnceLock<Weak<Member>>,
-    gate: OnceLock<Weak<NodeGate>>,
-    founding: OnceLock<Weak<Founding>>,
+    parts: OnceLock<AttachedParts>,
     /// Time when another founder last sent [`Question::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
     /// Address that the leader of a hosted cluster has last told this node.
     inviter: Mutex<Option<String>>,
+}
+
+/// The parts of the node that answer calls.
+struct AttachedParts {
+    member: Weak<Member>,
+    gate: Weak<NodeGate>,
+    founding: Weak<Founding>,
 }
 
 impl Hooks {
@@ -138,24 +137,22 @@ impl Hooks {
         stored: StoredIdentity,
         list: Vec<String>,
     ) -> Arc<Hooks> {
-        let (stored, member, gate) = (Mutex::new(stored), OnceLock::new(), OnceLock::new());
-        let (founding, asked_at) = (OnceLock::new(), Mutex::new(None));
-        Arc::new_cyclic(|own| {
-            let own = own.clone();
-            Hooks {
-                own,
-                disk,
-                log,
-                executor,
-                stored,
-                list,
-                member,
-                gate,
-                founding,
-                asked_at,
-                inviter: Mutex::default(),
-            }
+        Arc::new_cyclic(|own| Hooks {
+            own: own.clone(),
+            disk,
+            log,
+            executor,
+            stored: Mutex::new(stored),
+            list,
+            parts: OnceLock::new(),
+            asked_at: Mutex::default(),
+            inviter: Mutex::default(),
         })
+    }
+
+    /// Returns `None` while the node starts or stops.
+    fn member(&self) -> Option<Arc<Member>> {
+        self.parts.get()?.member.upgrade()
     }
 
     /// Returns this node's founding status, as it is sent to the node at address `to`.
@@ -166,8 +163,7 @@ impl Hooks {
             _ if stored.founding => FoundingState::Founds,
             _ => FoundingState::Belongs,
         };
-        let members = self.member.get().and_then(Weak::upgrade).map(|member| member.core().view());
-        let members = members.into_iter().flat_map(|view| view.members);
+        let members = self.member().map(|member| member.core().view().members).unwrap_or_default();
         let id = members
             .into_iter()
             .find(|member| address::for_members(&member.address) == to)
@@ -180,13 +176,12 @@ impl Hooks {
     /// with the same list of founders, and this node has no cluster yet, this node takes part.
     async fn answer_founder(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let asked = NodeStatus::decode(body).map_err(PeerRefusal::new)?;
-        let member = self.member.get().and_then(Weak::upgrade);
-        let is_hosted = member.is_some_and(|member| member.config().hosted.is_some());
+        let is_hosted = self.member().is_some_and(|member| member.config().hosted.is_some());
         if is_hosted && asked.standing == FoundingState::Belongs {
             *self.inviter.lock() = Some(asked.address.clone());
         }
         let own = self.status_for(&asked.address);
-        let founding = self.founding.get().and_then(Weak::upgrade);
+        let founding = self.parts.get().and_then(|parts| parts.founding.upgrade());
         let agrees = !self.list.is_empty() && own.list == asked.list;
         if agrees && own.standing == FoundingState::Empty {
             *self.asked_at.lock() = Some(Instant::now());
@@ -365,7 +360,7 @@ impl Hooks {
         let changed = change(stored.clone());
         changed.store(&*self.disk)?;
         if changed.entries_needed != stored.entries_needed
-            && let Some(member) = self.member.get().and_then(Weak::upgrade)
+            && let Some(member) = self.member()
         {
             member.core().set_entries_needed(changed.entries_needed);
         }
@@ -381,13 +376,11 @@ impl Hooks {
         gate: Option<&Arc<NodeGate>>,
         founding: &Arc<Founding>,
     ) {
-        let first = self.founding.set(Arc::downgrade(founding));
-        debug_assert!(first.is_ok());
-        if let Some(gate) = gate {
-            let first = self.gate.set(Arc::downgrade(gate));
-            debug_assert!(first.is_ok());
-        }
-        let first = self.member.set(Arc::downgrade(member));
+        let first = self.parts.set(AttachedParts {
+            member: Arc::downgrade(member),
+            gate: gate.map(Arc::downgrade).unwrap_or_default(),
+            founding: Arc::downgrade(founding),
+        });
         debug_assert!(first.is_ok());
     }
 }
@@ -399,8 +392,8 @@ impl PeerHooks for Hooks {
         kind: u8,
         body: Bytes,
     ) -> BoxFuture<'static, Result<Bytes, PeerRefusal>> {
-        let member = self.member.get().and_then(Weak::upgrade);
-        let gate = self.gate.get().and_then(Weak::upgrade);
+        let member = self.member();
+        let gate = self.parts.get().and_then(|parts| parts.gate.upgrade());
         let (log, executor, own) = (self.log.clone(), self.executor, self.own.clone());
         Box::pin(async move {
             let Some(member) = member else {
@@ -460,13 +453,12 @@ impl PeerHooks for Hooks {
 
     fn open_sink(&self, _from: NodeId) -> io::Result<Box<dyn SnapshotSink>> {
         let starting = || io::Error::other("this node is starting");
-        let member = self.member.get().and_then(Weak::upgrade).ok_or_else(starting)?;
+        let member = self.member().ok_or_else(starting)?;
         Ok(Box::new(IncomingSink::new(member.catalog().clone())))
     }
 
     fn why_unfit(&self) -> Option<&'static str> {
-        let member = self.member.get().and_then(Weak::upgrade);
-        member.map_or(Some("this node is starting or stopping"), |member| member.why_unfit())
+        self.member().map_or(Some("this node is starting or stopping"), |member| member.why_unfit())
     }
 
     fn knows(&self, command: &Command) -> bool {
@@ -474,13 +466,13 @@ impl PeerHooks for Hooks {
     }
 
     fn heard_leader(&self, from: NodeId) {
-        if let Some(member) = self.member.get().and_then(Weak::upgrade) {
+        if let Some(member) = self.member() {
             member.heard_leader(from);
         }
     }
 
     fn lost_leader(&self) {
-        if let Some(member) = self.member.get().and_then(Weak::upgrade) {
+        if let Some(member) = self.member() {
             member.waivers().note_disconnected();
         }
     }
@@ -502,20 +494,18 @@ impl PeerHooks for Hooks {
     }
 
     fn append_bytes_max(&self) -> usize {
-        let (member, full) =
-            (self.member.get().and_then(Weak::upgrade), limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX);
-        member.map_or(full, |member| member.memory().scaled(full))
+        let full = limits::PEER_APPEND_BYTES_IN_FLIGHT_MAX;
+        self.member().map_or(full, |member| member.memory().scaled(full))
     }
 
     fn has_room(&self) -> bool {
-        let member = self.member.get().and_then(Weak::upgrade);
         let is_spent = |member: Arc<Member>| member.catalog().room().is_reserve_low();
-        !member.is_some_and(is_spent) || !self.log.metrics().lacks_spare.load(Ordering::Relaxed)
+        !self.member().is_some_and(is_spent)
+            || !self.log.metrics().lacks_spare.load(Ordering::Relaxed)
     }
 
     fn room_bytes(&self) -> u64 {
-        let member = self.member.get().and_then(Weak::upgrade);
-        member.map_or(Room::UNKNOWN, |member| member.catalog().room().beyond_bytes())
+        self.member().map_or(Room::UNKNOWN, |member| member.catalog().room().beyond_bytes())
     }
 }
 

@@ -10,7 +10,6 @@ pub(super) mod emptied;
 pub(super) mod founder;
 mod guard;
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +25,9 @@ use quire_store::log::LogId;
 
 use self::founder::ELECTION_MAX;
 pub(crate) use self::founder::FOUNDERS;
-use super::offline::{Offline, open_at_rest};
-use super::recovery::{losses, relist};
+use super::offline::{Offline, open_at_rest, wrong};
+use super::recovery::losses;
+use super::recovery::relist::{self, Pending};
 use super::{Node, NodeError, StoredIdentity, Surroundings};
 
 const DATA: &str = "quire";
@@ -107,11 +107,8 @@ impl HostDir {
     ) -> Result<Node, NodeError> {
         address::check_opaque(&config.address).map_err(NodeError::Configuration)?;
         self.refuse_dqlite()?;
-        let disk = RealDisk::open(&self.data()).map_err(|error| self.wrong(error))?;
-        let disk: Arc<dyn Disk> = match config.limits.disk_budget {
-            Some(bytes) => disk.with_budget(bytes),
-            None => disk,
-        };
+        let disk = RealDisk::open(&self.data()).map_err(|error| wrong(&self.0, error))?;
+        disk.set_budget(config.limits.disk_budget);
         if self.data().join(losses::MARK).exists() && relist::pending(&*disk)?.is_none() {
             return Err(NodeError::Configuration(losses::advice_for_host(&self.data())));
         }
@@ -163,7 +160,7 @@ impl HostDir {
     }
 
     fn write_guard(&self) -> Result<(), NodeError> {
-        guard::write(&self.0).map_err(|error| self.wrong(error))
+        guard::write(&self.0).map_err(|error| wrong(&self.0, error))
     }
 
     /// Makes `members` the cluster from the next start on.
@@ -184,8 +181,10 @@ impl HostDir {
 
     /// Returns the log's last entry as the next start would leave it. A recovery appends one.
     pub(crate) fn last_entry_after_start(&self, last: LogId) -> Result<LogId, NodeError> {
-        Ok(match relist::pending_term(&*self.at_rest()?)? {
-            Some(term) if term > last.term => LogId { term, index: last.index + 1 },
+        Ok(match relist::pending(&*self.at_rest()?)? {
+            Some((Pending { term, .. }, _)) if term > last.term => {
+                LogId { term, index: last.index + 1 }
+            }
             _ => last,
         })
     }
@@ -193,8 +192,8 @@ impl HostDir {
     /// Returns the id of the cluster and the members that the next start would know.
     pub(crate) fn cluster(&self) -> Result<(u64, Vec<MemberInfo>), NodeError> {
         let disk = self.at_rest()?;
-        if let Some(recovered) = relist::pending_cluster(&*disk)? {
-            return Ok(recovered);
+        if let Some((pending, members)) = relist::pending(&*disk)? {
+            return Ok((pending.cluster, members));
         }
         let offline = Offline::look_at(disk)?;
         Ok((offline.cluster(), offline.listed))
@@ -202,8 +201,8 @@ impl HostDir {
 
     /// Returns the name of one of dqlite's files in the directory.
     pub(crate) fn file_of_dqlite(&self) -> Result<Option<String>, NodeError> {
-        for entry in self.0.read_dir().map_err(|error| self.wrong(error))? {
-            let name = entry.map_err(|error| self.wrong(error))?.file_name();
+        for entry in self.0.read_dir().map_err(|error| wrong(&self.0, error))? {
+            let name = entry.map_err(|error| wrong(&self.0, error))?.file_name();
             let name = name.to_string_lossy();
             if is_of_dqlite(&name) && !(name == guard::NAME && self.has_guard()) {
                 return Ok(Some(name.into_owned()));
@@ -225,10 +224,6 @@ impl HostDir {
              each a copy of NEW",
             self.0.display()
         )))
-    }
-
-    fn wrong(&self, error: io::Error) -> NodeError {
-        NodeError::Configuration(format!("{}: {error}", self.0.display()))
     }
 }
 

@@ -10,21 +10,17 @@ pub type NodeId = u64;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Role {
     /// Replicates and votes.
-    Voter,
+    Voter = 0,
     /// Replicates. The first choice for a new voter.
-    Standby,
+    Standby = 1,
     /// Replicates. Is promoted when the cluster has too few voters or stand-bys.
     #[default]
-    Spare,
+    Spare = 2,
 }
 
 impl Role {
     pub const fn code(self) -> u64 {
-        match self {
-            Role::Voter => 0,
-            Role::Standby => 1,
-            Role::Spare => 2,
-        }
+        self as u64
     }
 
     pub fn from_code(code: u64) -> Option<Role> {

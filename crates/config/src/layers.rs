@@ -75,7 +75,7 @@ impl Config {
         }
         values.extend(from_environment(environment)?);
         values.extend(flags.iter().cloned());
-        let config = merge(values)?;
+        let config = merge_into(defaults(), values)?;
         config.validate()?;
         Ok(config)
     }
@@ -86,7 +86,7 @@ impl Config {
     ///
     /// The file cannot be read, a key is unknown, or a value is wrong. The message has one line.
     pub fn from_file(path: &Path) -> Result<Config, ConfigError> {
-        let config = merge(from_file(path)?)?;
+        let config = merge_into(defaults(), from_file(path)?)?;
         config
             .validate()
             .map_err(|ConfigError(e)| ConfigError(format!("{}: {e}", path.display())))?;
@@ -100,13 +100,7 @@ fn defaults() -> Table {
 
 /// Returns all keys, such as `timeouts.busy`.
 pub(crate) fn known_keys() -> Vec<String> {
-    let mut leaves = Vec::new();
-    flatten("", &defaults(), &mut leaves);
-    leaves.into_iter().map(|(key, _)| key).collect()
-}
-
-fn merge(values: Vec<Override>) -> Result<Config, ConfigError> {
-    merge_into(defaults(), values)
+    flatten("", &defaults()).into_iter().map(|(key, _)| key).collect()
 }
 
 pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Config, ConfigError> {
@@ -178,20 +172,20 @@ fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
         let odd = odd.map(|c| format!(" (the line has the character U+{:04X})", u32::from(c)));
         ConfigError(format!("{name}, line {line}: {why}{}", odd.unwrap_or_default()))
     })?;
-    let mut leaves = Vec::new();
-    flatten("", &table, &mut leaves);
     let value = |(key, value)| Override { place: format!("{name}: {key}"), key, value };
-    Ok(leaves.into_iter().map(value).collect())
+    Ok(flatten("", &table).into_iter().map(value).collect())
 }
 
-fn flatten(prefix: &str, table: &Table, leaves: &mut Vec<(String, Value)>) {
+fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
+    let mut leaves = Vec::new();
     for (name, value) in table {
         let key = format!("{prefix}{name}");
         match value {
-            Value::Table(inner) => flatten(&format!("{key}."), inner, leaves),
+            Value::Table(inner) => leaves.extend(flatten(&format!("{key}."), inner)),
             _ => leaves.push((key, value.clone())),
         }
     }
+    leaves
 }
 
 pub(crate) fn from_environment(
@@ -257,8 +251,7 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
     {
         return Ok(value.clone());
     }
-    let mut leaves = Vec::new();
-    flatten("", table, &mut leaves);
+    let leaves = flatten("", table);
     // Suggests a key from the same section as `key`, if that section exists.
     let section = key.rsplit_once('.').map(|(section, _)| format!("{section}."));
     let within = |known: &&str| section.as_ref().is_some_and(|s| known.starts_with(s.as_str()));

@@ -38,13 +38,9 @@ pub fn last_address(dir: &Path) -> Option<String> {
 
 /// Returns the addresses that belong to this machine. May block, because it looks up names.
 pub fn on_this_machine(addresses: &[String]) -> Vec<String> {
-    let is_here = |address: &&String| look_up_here(address).is_ok_and(|here| !here.is_empty());
+    let can_bind = |at: SocketAddr| TcpListener::bind((at.ip(), 0)).is_ok();
+    let is_here = |name: &&String| name.to_socket_addrs().is_ok_and(|mut all| all.any(can_bind));
     addresses.iter().filter(is_here).cloned().collect()
-}
-
-/// Resolves `address`, and returns the results that belong to this machine. May block.
-pub fn look_up_here(address: &str) -> io::Result<Vec<SocketAddr>> {
-    Ok(address.to_socket_addrs()?.filter(|at| TcpListener::bind((at.ip(), 0)).is_ok()).collect())
 }
 
 /// Returns a short path to a socket, and the directory that must stay open while it is used. The

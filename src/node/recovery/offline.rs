@@ -206,7 +206,7 @@ impl Offline {
     }
 }
 
-fn wrong(path: &Path, what: impl std::fmt::Display) -> NodeError {
+pub(crate) fn wrong(path: &Path, what: impl std::fmt::Display) -> NodeError {
     NodeError::Configuration(format!("{}: {what}", path.display()))
 }
 
@@ -293,7 +293,7 @@ pub(super) fn durable(call: impl FnOnce(Done)) -> Result<(), NodeError> {
     receiver.recv().map_err(failed)?.map_err(failed)
 }
 
-pub(super) fn failed(error: impl ToString) -> NodeError {
+pub(crate) fn failed(error: impl ToString) -> NodeError {
     NodeError::Failed(error.to_string())
 }
 

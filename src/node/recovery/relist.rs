@@ -31,12 +31,13 @@ const FORMAT: u8 = 1;
 /// Later leaders begin half of this above it, and do not reach it in another log.
 const TERMS_SKIPPED: u64 = 2_000_000_000;
 
-/// Content of the file.
+/// Content of the file `recovery`.
 #[derive(Debug, PartialEq, Eq)]
-struct Pending {
-    cluster: u64,
+pub(crate) struct Pending {
+    /// Id that the cluster gets.
+    pub cluster: u64,
     /// Term of the list's entry.
-    term: u64,
+    pub term: u64,
     membership: Bytes,
 }
 
@@ -55,36 +56,20 @@ impl Pending {
         let (cluster, term) = (reader.u64().ok()?, reader.u64().ok()?);
         Some(Pending { cluster, term, membership: Bytes::copy_from_slice(reader.rest()) })
     }
+}
 
-    fn load(disk: &dyn Disk) -> Result<Option<(Pending, Vec<MemberInfo>)>, NodeError> {
-        if !disk.exists(PATH).map_err(failed)? {
-            return Ok(None);
-        }
-        let with_members = |it: Pending| {
-            let members = members_of(&decode_membership(it.membership.clone()).ok()?);
-            Some((it, members))
-        };
-        let read = Pending::decode(&quire_disk::read_all(disk, PATH).map_err(failed)?);
-        let why = "the file `recovery` is damaged, or of a newer version: repeat the recovery";
-        read.and_then(with_members).map(Some).ok_or(NodeError::Configuration(why.to_owned()))
+/// Returns the recovery that waits for the next start, if any, with its members.
+pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<(Pending, Vec<MemberInfo>)>, NodeError> {
+    if !disk.exists(PATH).map_err(failed)? {
+        return Ok(None);
     }
-}
-
-/// Returns the list that waits for the next start, if any.
-pub(crate) fn pending(disk: &dyn Disk) -> Result<Option<Vec<MemberInfo>>, NodeError> {
-    Ok(Pending::load(disk)?.map(|(_, members)| members))
-}
-
-/// Like [`pending`], with the id that the cluster gets.
-pub(crate) fn pending_cluster(
-    disk: &dyn Disk,
-) -> Result<Option<(u64, Vec<MemberInfo>)>, NodeError> {
-    Ok(Pending::load(disk)?.map(|(pending, members)| (pending.cluster, members)))
-}
-
-/// Returns the term of the entry that a waiting list will append.
-pub(crate) fn pending_term(disk: &dyn Disk) -> Result<Option<u64>, NodeError> {
-    Ok(Pending::load(disk)?.map(|(pending, _)| pending.term))
+    let with_members = |it: Pending| {
+        let members = members_of(&decode_membership(it.membership.clone()).ok()?);
+        Some((it, members))
+    };
+    let read = Pending::decode(&quire_disk::read_all(disk, PATH).map_err(failed)?);
+    let why = "the file `recovery` is damaged, or of a newer version: repeat the recovery";
+    read.and_then(with_members).map(Some).ok_or(NodeError::Configuration(why.to_owned()))
 }
 
 /// True when the log has the entry of a list. No election reaches its term.
@@ -112,7 +97,7 @@ pub(crate) fn ask(disk: &Arc<dyn Disk>, members: &[MemberInfo]) -> Result<(), No
 
 /// Appends a waiting list to the log. After a power cut, the next start goes on with that.
 pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), NodeError> {
-    let Some((Pending { cluster, term, membership }, members)) = Pending::load(&**disk)? else {
+    let Some((Pending { cluster, term, membership }, members)) = pending(&**disk)? else {
         return Ok(());
     };
     // The directory may be a copy from another member, so its stored id says nothing.
@@ -175,7 +160,7 @@ mod tests {
         let disk = survivor();
         ask(&shared(&disk), &list()).unwrap();
         assert_eq!(disk.bytes(PATH).unwrap(), STORED);
-        assert_eq!(pending(&disk).unwrap(), Some(list()));
+        assert_eq!(pending(&disk).unwrap().unwrap().1, list());
         for at in 0..STORED.len() {
             let mut damaged = STORED.to_vec();
             damaged[at] ^= 1;

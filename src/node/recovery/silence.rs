@@ -17,6 +17,7 @@ use quire_disk::{self, Disk};
 use quire_store::log::repair;
 use quire_store::pages::Catalog;
 
+use super::offline::failed;
 use crate::node::startup::identity::StoredIdentity;
 use crate::node::{NodeError, REJOIN_ADVICE, cannot_open};
 use quire_config::Config;
@@ -26,13 +27,12 @@ const PATH: &str = "promises";
 
 /// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
 pub(crate) fn members(disk: &dyn Disk) -> Result<Members, NodeError> {
-    let failed = |error: &dyn std::fmt::Display| NodeError::Failed(error.to_string());
-    let newest = repair::newest_membership(disk).map_err(|error| failed(&error))?;
+    let newest = repair::newest_membership(disk).map_err(failed)?;
     let (recorded, _) = Catalog::recorded_on(disk).map_err(cannot_open)?;
     let record = Members::of_record(recorded.membership.into());
-    let (recorded, members) = record.map_err(|error| failed(&error))?;
+    let (recorded, members) = record.map_err(failed)?;
     match newest.filter(|newest| Some(newest.id) > recorded) {
-        Some(newest) => Members::of_entry(newest.payload).map_err(|error| failed(&error)),
+        Some(newest) => Members::of_entry(newest.payload).map_err(failed),
         None => Ok(members),
     }
 }

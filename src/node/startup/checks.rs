@@ -173,10 +173,8 @@ fn open_directory(config: &Config) -> Result<Arc<dyn Disk>, NodeError> {
         )),
         _ => NodeError::Configuration(format!("data directory {path}: {error}")),
     })?;
-    Ok(match config.limits.disk_budget {
-        Some(bytes) => disk.with_budget(bytes),
-        None => disk,
-    })
+    disk.set_budget(config.limits.disk_budget);
+    Ok(disk)
 }
 
 /// Refuses a log or databases of a newer build, before anything is written. The format number in

@@ -30,6 +30,7 @@ use quire_store::pages::Catalog;
 
 use super::identity::StoredIdentity;
 use crate::node::calls::{self, Joined};
+use crate::node::recovery::offline::failed;
 use crate::node::recovery::silence;
 use crate::node::{NodeError, REJOIN_ADVICE, memory_limit};
 use quire_client::Dial;
@@ -52,7 +53,6 @@ pub(crate) async fn open_log(
     dialer: &Arc<dyn Dial>,
     env: &Env,
 ) -> Result<Log, NodeError> {
-    let failed = |error: LogError| NodeError::Failed(error.to_string());
     // Ignores an unreadable checkpoint record. A later step of the start reports that error.
     let covered = Catalog::recorded_on(&**disk).ok().and_then(|(applied, _)| applied.last);
     silence::accept_loss(&**disk, stored, config)?;

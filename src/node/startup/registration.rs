@@ -22,7 +22,7 @@ use crate::raft::clusters::Sought;
 use crate::raft::messages::Question;
 use quire_base::{NodeId, limits};
 
-use super::founding::{ANSWER_MAX, Founding};
+use super::founding::{ANSWER_MAX, Founding, founds_alone};
 use super::search;
 use crate::node::calls::{self, Hooks, Joined};
 use crate::node::{NodeError, failed};
@@ -38,7 +38,7 @@ pub(crate) async fn found(member: &Member, hooks: &Hooks) -> Result<(), NodeErro
     // new, because a damaged log is replaced by an empty log.
     let has_belonged =
         hooks.has_joined() || identity.cluster() != 0 && hooks.entries_needed().is_some();
-    if !config.bootstrap || !config.join.is_empty() || has_belonged {
+    if !founds_alone(config) || has_belonged {
         return Ok(());
     }
     if identity.cluster() == 0 {
