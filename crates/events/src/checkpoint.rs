@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 
-use crate::db::{Database, DbError, Dialect, Row, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Row, Statement};
 use crate::lease::Fence;
 use crate::limits::{self, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX};
 
@@ -64,7 +64,7 @@ impl Checkpoint {
     ) -> Result<(), Error> {
         let mut statements = Vec::from_iter(fence.map(|fence| fence.check(db.dialect())));
         statements.extend(self.statements(db.dialect(), from, to)?);
-        match db.write(&WriteId::random(), statements.into()).await {
+        match db.write_new(statements).await {
             Ok(_) => Ok(()),
             Err(DbError::Unmet { statement: 0 }) if fence.is_some() => Err(Error::Fenced),
             Err(DbError::Unmet { .. }) => Err(Error::Moved),
@@ -74,8 +74,11 @@ impl Checkpoint {
 
     /// Removes the checkpoint, so that it is at position 0 again.
     pub async fn remove(&self, db: &dyn Database) -> Result<(), DbError> {
-        let delete = self.bind(format!("DELETE FROM ev_checkpoint WHERE {IS_NAMED}"));
-        db.write(&WriteId::random(), delete.into()).await.map(drop)
+        db.write_new(self.delete()).await.map(drop)
+    }
+
+    pub(crate) fn delete(&self) -> Statement {
+        self.bind(format!("DELETE FROM ev_checkpoint WHERE {IS_NAMED}"))
     }
 
     /// Returns the query of [`Checkpoint::load`], for [`Progress::from_row`].

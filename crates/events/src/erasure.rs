@@ -21,7 +21,7 @@ use {
     std::sync::Arc,
 };
 
-use crate::db::{Database, DbError, Dialect, ReadLevel, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Statement};
 use crate::limits::{self, NAME_BYTES_MAX};
 use crate::schema;
 
@@ -66,7 +66,7 @@ pub async fn list(db: &dyn Database, after: &str) -> Result<Vec<String>, Error> 
         "SELECT subject FROM ev_key WHERE subject > ?1 AND secret = ?2 \
          ORDER BY subject LIMIT {SUBJECTS_MAX}"
     ));
-    let rows = db.read(ReadLevel::Linearizable, select.bind(after).bind(&ERASED[..])).await?;
+    let rows = db.read_all(select.bind(after).bind(&ERASED[..])).await?;
     rows.into_iter().map(|mut row| row.take::<String>(0).map_err(Error::Db)).collect()
 }
 
@@ -81,7 +81,7 @@ pub async fn erase_all(db: &dyn Database, subjects: &[String]) -> Result<(), Err
             statements.push(create(db.dialect(), subject, ERASED));
             statements.push(overwrite.bind(subject).bind(&ERASED[..]));
         }
-        db.write(&WriteId::random(), statements.into()).await?;
+        db.write_new(statements).await?;
     }
     Ok(())
 }
@@ -115,7 +115,7 @@ pub async fn repeat(db: &dyn Database, subjects: &[String]) -> Result<bool, Erro
 #[doc(hidden)]
 pub async fn has_keys(db: &dyn Database) -> Result<bool, Error> {
     let any_key = Statement::new("SELECT 1 FROM ev_key LIMIT 1");
-    match db.read(ReadLevel::Linearizable, any_key).await {
+    match db.read_all(any_key).await {
         Err(DbError::Refused(_)) => Ok(false),
         rows => Ok(!rows?.is_empty()),
     }
@@ -149,7 +149,7 @@ impl Keys {
         let key = match self.key(subject).await {
             Err(Error::NoKey(_)) => {
                 let insert = create(self.0.dialect(), subject, random()?);
-                self.0.write(&WriteId::random(), insert.into()).await?;
+                self.0.write_new(insert).await?;
                 // Another process may have been first.
                 self.key(subject).await?
             }

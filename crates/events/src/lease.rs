@@ -18,7 +18,7 @@ use tokio::task::AbortHandle;
 
 use crate::backoff::Backoff;
 use crate::clock::{Clock, SystemClock, to_micros};
-use crate::db::{Database, DbError, Dialect, Done, ReadLevel, Row, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Done, Row, Statement, WriteId};
 use crate::limits::{self, NAME_BYTES_MAX};
 
 /// Longest time to live. It keeps all sums of times in range.
@@ -39,6 +39,10 @@ pub struct LeaseOptions {
 impl LeaseOptions {
     /// The default time to live.
     pub const DEFAULT_TTL: Duration = Duration::from_secs(10);
+
+    pub(crate) fn ttl_in_effect(&self) -> Duration {
+        if self.ttl.is_zero() { LeaseOptions::DEFAULT_TTL } else { self.ttl.min(TTL_MAX) }
+    }
 }
 
 impl Default for LeaseOptions {
@@ -184,9 +188,9 @@ impl Lease {
         options: &LeaseOptions,
     ) -> Result<Option<Lease>, DbError> {
         limits::check_name("the lease's name", name, NAME_BYTES_MAX).map_err(DbError::Refused)?;
-        let ttl = if options.ttl.is_zero() { LeaseOptions::DEFAULT_TTL } else { options.ttl };
-        let (ttl, clock, owner) =
-            (ttl.min(TTL_MAX), options.clock.clone(), WriteId::random().bytes());
+        let ttl = options.ttl_in_effect();
+        let clock = options.clock.clone();
+        let owner = WriteId::random().bytes();
         let mut attempts = 0;
         let (at, fence) = loop {
             let (at, id) = (clock.monotonic(), WriteId::random());
@@ -311,13 +315,13 @@ async fn list_expiring_after(db: &dyn Database, time: &str) -> Result<Vec<LeaseI
         let expires_in = Duration::from_micros(row.take::<i64>(2)?.try_into().unwrap_or(0));
         Ok(LeaseInfo { name: row.take(0)?, fence: row.take(1)?, expires_in })
     };
-    db.read(ReadLevel::Linearizable, Statement::new(sql)).await?.into_iter().map(info).collect()
+    db.read_all(Statement::new(sql)).await?.into_iter().map(info).collect()
 }
 
 /// Ends the lease of any owner now. Returns false if it was released already, or never taken.
 pub async fn revoke(db: &dyn Database, name: &str) -> Result<bool, DbError> {
     let end = Statement::new(format!("{END} WHERE name = ?1 AND expires_at > 0")).bind(name);
-    Ok(db.write(&WriteId::random(), end.into()).await?.iter().any(|done| done.rows > 0))
+    Ok(db.write_new(end).await?.iter().any(|done| done.rows > 0))
 }
 
 impl Drop for Lease {
@@ -374,7 +378,7 @@ impl Held {
             }
             let (at, now) = (self.clock.monotonic(), now_of(&*self.clock));
             let renew = self.fence.renewal(self.db.dialect(), now, self.ttl);
-            match self.db.write(&WriteId::random(), renew.into()).await {
+            match self.db.write_new(renew).await {
                 Ok(_) => return *self.renewed.lock() = Renewed { at, error: None },
                 Err(DbError::Unmet { .. }) => return drop(self.lose(Loss::Expired)),
                 Err(error) => self.renewed.lock().error = Some(error),

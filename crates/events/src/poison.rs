@@ -12,7 +12,7 @@ use std::fmt;
 use bytes::Bytes;
 
 use crate::checkpoint::Checkpoint;
-use crate::db::{Database, DbError, Fate, ReadLevel, Row, Statement};
+use crate::db::{Database, DbError, Fate, Row, Statement};
 use crate::limits::PARKED_MAX;
 use crate::{BoxError, log, payload, persistence};
 
@@ -110,8 +110,7 @@ impl Poisons {
     }
 
     pub(crate) fn delete(&self, poison: &Poison) -> Statement {
-        let sql = "DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
-        self.row(poison).bind(sql.to_owned())
+        self.row(poison).delete()
     }
 
     /// Returns the statements that record an event. `is_due`: it will be tried again by itself.
@@ -141,9 +140,7 @@ impl Poisons {
         );
         let query = Statement::new(sql).bind(self.name(State::Skipped));
         let mut orders = Orders { skipped: BTreeSet::new(), due: Vec::new() };
-        for mut row in
-            db.read(ReadLevel::Linearizable, query.bind(self.name(State::Parked))).await?
-        {
+        for mut row in db.read_all(query.bind(self.name(State::Parked))).await? {
             match row.take::<i64>(4)? {
                 0 => _ = orders.skipped.insert(row.take(0)?),
                 _ => orders.due.push(decode(row, State::Parked)?),
@@ -196,7 +193,7 @@ impl Poisons {
             if position.is_some() { "=" } else { ">" }
         );
         let query = Statement::new(sql).bind(self.name(state)).bind(&self.copy);
-        let rows = db.read(ReadLevel::Linearizable, query.bind(position.unwrap_or(0))).await?;
+        let rows = db.read_all(query.bind(position.unwrap_or(0))).await?;
         rows.into_iter().map(|row| decode(row, state)).collect()
     }
 }

@@ -11,9 +11,7 @@ use async_trait::async_trait;
 
 use super::error::Error;
 use crate::checkpoint::{Checkpoint, Progress};
-use crate::db::{
-    Access, Batch, Begun, Database, DbError, Done, ReadLevel, Row, Statement, Tx, WriteId,
-};
+use crate::db::{Access, Batch, Begun, Database, DbError, Done, Row, Statement, Tx, WriteId};
 use crate::log::{self, Append, Condition, Filter, LogTable, NewEvent, Plan, Window};
 
 /// A stored event.
@@ -169,7 +167,7 @@ impl Reader for &Tables {
     }
 
     async fn read(&mut self, query: Statement) -> Result<Vec<Row>, Error> {
-        Ok(self.db.read(ReadLevel::Linearizable, query).await?)
+        Ok(self.db.read_all(query).await?)
     }
 }
 
@@ -186,10 +184,7 @@ impl<'a> TxReadOnly<'a> {
 
     /// Ends the transaction. Returns the error that has ended it earlier.
     pub(super) async fn end(self) -> Option<DbError> {
-        let open = self.open?;
-        let failure = open.failure().cloned();
-        open.rollback().await;
-        failure
+        self.open?.abort().await
     }
 }
 
@@ -277,14 +272,11 @@ impl<'a> TxRw<'a> {
 
     /// Rolls back. Returns the error that has ended the transaction earlier.
     pub(super) async fn rollback(self) -> Option<DbError> {
-        let open = match self.state {
-            State::Open(open) => open,
-            State::Failed(error) => return Some(error),
-            State::Unused | State::Outdated => return None,
-        };
-        let failure = open.failure().cloned();
-        open.rollback().await;
-        failure
+        match self.state {
+            State::Open(open) => open.abort().await,
+            State::Failed(error) => Some(error),
+            State::Unused | State::Outdated => None,
+        }
     }
 
     fn plan(&self, assumed: u64, event: Event) -> Result<(Plan, Batch), log::Error> {

@@ -17,7 +17,7 @@ pub use tokio_util::sync::CancellationToken;
 
 use crate::backoff::Backoff;
 use crate::checkpoint::{Checkpoint, Progress};
-use crate::db::{Database, DbError, Fate, Statement, WriteId};
+use crate::db::{Database, DbError, Fate, Statement};
 use crate::feed::{Feed, Position};
 use crate::lease::{Lease, LeaseOptions};
 use crate::limits::{self, KEY_BYTES_MAX, PAGE_EVENTS_MAX};
@@ -167,7 +167,7 @@ impl Consumer {
         let [parked, skipped] = [State::Parked, State::Skipped].map(|it| self.poisons.name(it));
         statements.push(Statement::new(forget).bind(parked).bind(skipped).bind(to.number()));
         let batch = crate::db::Batch { statements, topics: vec![poison::TOPIC.to_owned()] };
-        Ok(self.db.write(&WriteId::random(), batch).await.map(drop)?)
+        Ok(self.db.write_new(batch).await.map(drop)?)
     }
 
     /// Handles the events up to the present head, or until `stop`. Returns false if another process
@@ -266,8 +266,7 @@ impl Consumer {
         let state = serde_json::to_vec(&saved).ok().map(Into::into);
         let progress = Progress { position: to.number(), state };
         let mut all = self.checkpoint.statements(self.db.dialect(), from.number(), progress)?;
-        let delete = Statement::new("DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2");
-        all.push(delete.bind(self.poisons.name(State::Stopped)).bind(""));
+        all.push(Checkpoint::new(self.poisons.name(State::Stopped), "").delete());
         Ok(all)
     }
 }

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{CancellationToken, Consumer, Error, Handler};
 use crate::BoxError;
-use crate::db::{DbError, Fate, Statement, Value, WriteId};
+use crate::db::{DbError, Fate, Statement, Value};
 use crate::feed::{PageSize, Position};
 use crate::lease::Lease;
 use crate::limits::{BATCH_OPERATIONS_MAX, BATCH_TIME_MAX, PAGE_BYTES_MAX};
@@ -147,7 +147,7 @@ impl Turn<'_> {
         let (db, count, has_effects) = (&self.consumer.db, 1 + own.len(), !effects.is_empty());
         let fence = self.lease.fence().check(db.dialect());
         let statements = Vec::from_iter([fence].into_iter().chain(own).chain(effects));
-        match db.write(&WriteId::random(), statements.into()).await {
+        match db.write_new(statements).await {
             Ok(_) => Ok(Ok(())),
             Err(DbError::Unmet { statement }) if statement < count => Err(End::Replaced),
             Err(error) if has_effects && error.fate() == Fate::Reject => {

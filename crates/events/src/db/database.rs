@@ -43,7 +43,17 @@ pub trait Database: Send + Sync + 'static {
 impl dyn Database {
     /// Runs a query on the newest data, and returns its first row.
     pub async fn read_one(&self, query: Statement) -> Result<Option<Row>, DbError> {
-        Ok(self.read(ReadLevel::Linearizable, query).await?.into_iter().next())
+        Ok(self.read_all(query).await?.into_iter().next())
+    }
+
+    /// Runs a query on the newest data.
+    pub(crate) async fn read_all(&self, query: Statement) -> Result<Vec<Row>, DbError> {
+        self.read(ReadLevel::Linearizable, query).await
+    }
+
+    /// Runs a batch once, under a new id that only the engine's own retries use again.
+    pub(crate) async fn write_new(&self, batch: impl Into<Batch>) -> Result<Vec<Done>, DbError> {
+        self.write(&WriteId::random(), batch.into()).await
     }
 }
 

@@ -34,9 +34,7 @@ where
                 Some(failure) => failure,
             },
             (Err(error), tx) => {
-                let failure = tx.failure().filter(|it| it.fate() != Fate::Reject).cloned();
-                tx.rollback().await;
-                failure.ok_or(error)?
+                tx.abort().await.filter(|it| it.fate() != Fate::Reject).ok_or(error)?
             }
         };
         retries.after(failure).await?;

@@ -82,6 +82,13 @@ impl Tx {
         }
     }
 
+    /// Rolls back. Returns the error that has ended the transaction earlier.
+    pub(crate) async fn abort(self) -> Option<DbError> {
+        let failure = self.failure().cloned();
+        self.rollback().await;
+        failure
+    }
+
     /// Returns the error that has ended the transaction.
     pub fn failure(&self) -> Option<&DbError> {
         self.state.as_ref().err()

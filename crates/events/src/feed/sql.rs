@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::{BackwardPage, Feed, Page, Position};
-use crate::db::{Database, DbError, ReadLevel, Row, Statement, Watch};
+use crate::db::{Database, DbError, Row, Statement, Watch};
 use crate::limits::{self, FILTERS_MAX, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX};
 use crate::log::{Error, Event, Filter, LogTable, dropped};
 use crate::persistence::Envelope;
@@ -83,7 +83,7 @@ pub async fn list(db: &dyn Database) -> Result<Vec<LogInfo>, Error> {
     let mut all = Vec::new();
     if schema::version(db).await? > 0 {
         let query = Statement::new("SELECT kind, name, head FROM ev_log ORDER BY name, kind");
-        for mut row in db.read(ReadLevel::Linearizable, query).await? {
+        for mut row in db.read_all(query).await? {
             let (kind, name, head) = (row.take::<String>(0)?, row.take(1)?, row.take(2)?);
             all.extend(Kind::from_stored(&kind).map(|kind| LogInfo { kind, name, head }));
         }
@@ -168,7 +168,7 @@ impl SqlFeed {
 
         // One more row tells whether there is a next page.
         let query = self.log().select_backward(last, any_of, limit + 1);
-        let rows = self.db.read(ReadLevel::Linearizable, query).await?;
+        let rows = self.db.read_all(query).await?;
         let is_cut = rows.iter().map(Row::bytes).sum::<usize>() >= PAGE_BYTES_MAX;
         let has_more = is_cut || rows.len() > limit;
 
@@ -226,7 +226,7 @@ impl SqlFeed {
         let (mut log, position) = (self.log(), after.number());
         loop {
             let query = log.select_after(position, any_of, limit, has_payloads);
-            let mut rows = self.db.read(ReadLevel::Linearizable, query).await?;
+            let mut rows = self.db.read_all(query).await?;
             if let Some(head) = rows.first_mut().map_or(Ok(None), |row| row.take(HEAD_COLUMN))? {
                 return page(rows, after, any_of, limit, head);
             }

@@ -155,7 +155,7 @@ impl Place {
         let look = bind(format!("SELECT 1 FROM ev_checkpoint WHERE {differs}"));
         if !db.read(ReadLevel::Local, look).await?.is_empty() {
             let update = bind(format!("UPDATE ev_checkpoint SET scanned_to = ?3 WHERE {differs}"));
-            db.write(&WriteId::random(), update.into()).await?;
+            db.write_new(update).await?;
         }
         Ok(())
     }
@@ -196,8 +196,7 @@ impl Place {
 
     pub(super) async fn remove(self, db: &dyn Database, id: &WriteId) -> Result<String, Refusal> {
         logs::require_tables(db).await?;
-        let delete = "DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2";
-        db.write(id, self.checkpoint.bind(delete.to_owned()).into()).await?;
+        db.write(id, self.checkpoint.delete().into()).await?;
         Ok(json::EMPTY.to_owned())
     }
 }

@@ -10,7 +10,7 @@ use super::refusal::Refusal;
 use super::url::Options;
 use crate::checkpoint::{self, Progress};
 use crate::consumer::{self, Saved};
-use crate::db::{Database, DbError, ReadLevel, Row, Statement};
+use crate::db::{Database, DbError, Row, Statement};
 use crate::feed::{Kind, Position, SqlFeed};
 use crate::log::{self, dropped};
 use crate::schema;
@@ -141,7 +141,7 @@ async fn read_stored(
         );
         let left = (count - all.len()) as u64;
         let query = Statement::new(sql).bind(&after).bind(&after_part).bind(left);
-        for row in db.read(ReadLevel::Linearizable, query).await? {
+        for row in db.read_all(query).await? {
             let stored = Stored::from_row(row)?;
             if let Some(end) = end_of_unlisted(&stored.name) {
                 after = end;

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::json;
 use super::refusal::{NO_LOG, Refusal};
-use crate::db::{Database, DbError, ReadLevel, Statement, WriteId};
+use crate::db::{Database, DbError, ReadLevel, Statement};
 use crate::feed::{self, Kind, LogInfo, SqlFeed};
 use crate::log::{self, LogTable};
 use crate::schema;
@@ -83,6 +83,6 @@ pub(super) async fn create(db: &dyn Database, name: &str) -> Result<bool, Refusa
     let mut statements = if is_empty { schema::creation(db.dialect()) } else { Vec::new() };
     let create = db.dialect().unless_present(schema::add_log(db.dialect()), "id");
     statements.push(Statement::new(create).bind("log").bind(name));
-    let done = db.write(&WriteId::random(), statements.into()).await?;
+    let done = db.write_new(statements).await?;
     Ok(done.last().is_some_and(|done| done.rows == 1))
 }

@@ -88,7 +88,7 @@ impl Log {
         let (mut plan, mut batch) = Plan::new(vec![append], None)?;
         let conflict = Some(Error::Conflict { append: 0, condition: 0 });
         plan.add(&mut batch, self.table.check_position(after), conflict);
-        let heads = plan.heads(self.db.write(&WriteId::random(), batch).await);
+        let heads = plan.heads(self.db.write_new(batch).await);
         if matches!(heads, Err(Error::Conflict { .. })) {
             self.feed().head_after(after).await?;
         }
@@ -167,7 +167,7 @@ impl Target for Appender {
         let mut later = events.len() as u64;
         let all = Append { log: &self.table, events, only_if: Vec::new() };
         let (plan, batch) = Plan::with_exact(vec![all], None, &exact)?;
-        let head = plan.heads(self.db.write(&WriteId::random(), batch).await)?[0];
+        let head = plan.heads(self.db.write_new(batch).await)?[0];
         let last_position = |events: &Vec<Self::Item>| {
             later -= events.len() as u64;
             head - later

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use tokio::task::JoinHandle;
 
 use super::table::Window;
-use crate::db::{Database, DbError, ReadLevel, Row, Statement};
+use crate::db::{Database, DbError, Row, Statement};
 
 /// Makes the query for the next page of a window.
 type Select = Box<dyn Fn(&Window) -> Statement + Send + Sync>;
@@ -72,7 +72,7 @@ impl Pages {
         if self.ahead.is_none() && self.left > 0 && !self.window.is_empty() {
             self.window.limit(self.left);
             let (db, query) = (self.db.clone(), (self.select)(&self.window));
-            let read = async move { db.read(ReadLevel::Linearizable, query).await };
+            let read = async move { db.read_all(query).await };
             self.ahead = Some(tokio::spawn(read));
         }
         self.ahead.as_mut()

@@ -9,7 +9,7 @@ use super::dropped;
 use super::error::Error;
 use super::event::{Event, Filter, NewEvent, Source};
 use crate::clock::to_micros;
-use crate::db::{Database, DbError, Dialect, Row, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Row, Statement};
 use crate::feed::Position;
 use crate::limits::{
     self, FIRST_PAGE_EVENTS, NAME_BYTES_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX, PAYLOAD_BYTES_MAX,
@@ -60,7 +60,7 @@ impl LogTable {
             return Ok(log);
         }
         let create = db.dialect().unless_present(schema::add_log(db.dialect()), "id");
-        db.write(&WriteId::random(), Statement::new(create).bind(kind).bind(name).into()).await?;
+        db.write_new(Statement::new(create).bind(kind).bind(name)).await?;
         LogTable::find(db, kind, name).await?.ok_or_else(|| Error::Gone(name.to_owned()))
     }
 

@@ -8,7 +8,7 @@ use super::instances::Instance;
 pub use super::passed::Passed;
 use super::reactors::{self, Reactor};
 use super::registration::{self, Registration};
-use crate::db::{Batch, Database, DbError, ReadLevel, Row, Statement, WriteId};
+use crate::db::{Batch, Database, DbError, Row, Statement};
 use crate::log::LogTable;
 use crate::poison::{self, IS_NOT_PASSED, Poison, Poisons, State};
 use crate::schema;
@@ -225,7 +225,7 @@ impl Consumer {
             Consumer::Projection(projection) => projection.request(db, statements).await.map(drop),
             Consumer::Reactor(_) => {
                 let batch = Batch { statements, topics: vec![poison::TOPIC.to_owned()] };
-                db.write(&WriteId::random(), batch).await.map(drop)
+                db.write_new(batch).await.map(drop)
             }
         };
         match written {
@@ -249,7 +249,7 @@ pub async fn failures(db: &dyn Database, name: &str) -> Result<Vec<Failure>, Err
              failed IS NOT NULL ORDER BY part LIMIT {FAILURES_MAX}"
         );
         let query = projection.checkpoint(generation, "").bind(sql);
-        for mut row in db.read(ReadLevel::Linearizable, query).await? {
+        for mut row in db.read_all(query).await? {
             let (aggregate_id, position, error) = (row.take(0)?, row.take(1)?, row.take(2)?);
             all.push(Failure { generation, aggregate_id, position, error });
         }

@@ -19,8 +19,8 @@ use bytes::Bytes;
 
 use super::message::random_uuid;
 use crate::checkpoint::{Checkpoint, IS_NAMED};
-use crate::db::{Database, DbError, ReadLevel, Row, Statement, WriteId};
-use crate::lease::{LeaseOptions, TTL_MAX};
+use crate::db::{Database, DbError, Row, Statement};
+use crate::lease::LeaseOptions;
 
 /// Looks at the rows in one time to live.
 const LOOKS_PER_TTL: u32 = 4;
@@ -45,8 +45,7 @@ pub(super) struct Instance {
 impl Instance {
     pub(super) async fn all(db: &dyn Database, projection: &str) -> Result<Vec<Instance>, DbError> {
         let sql = "SELECT part, position, scanned_to, state FROM ev_checkpoint WHERE name = ?1";
-        let rows =
-            db.read(ReadLevel::Linearizable, Statement::new(sql).bind(rows_name(projection)));
+        let rows = db.read_all(Statement::new(sql).bind(rows_name(projection)));
         rows.await?.into_iter().map(Instance::from_row).collect()
     }
 
@@ -89,13 +88,12 @@ impl Presence {
         types: Types,
         options: &LeaseOptions,
     ) -> Presence {
-        let ttl = if options.ttl.is_zero() { LeaseOptions::DEFAULT_TTL } else { options.ttl };
         Presence {
             db,
             projection: projection.to_owned(),
             types,
             id: random_uuid().to_string(),
-            options: LeaseOptions { ttl: ttl.min(TTL_MAX), ..options.clone() },
+            options: LeaseOptions { ttl: options.ttl_in_effect(), ..options.clone() },
             stands_back: AtomicBool::new(false),
         }
     }
@@ -207,6 +205,6 @@ impl Presence {
     }
 
     async fn write(&self, statements: Vec<Statement>) -> Result<(), DbError> {
-        self.db.write(&WriteId::random(), statements.into()).await.map(drop)
+        self.db.write_new(statements).await.map(drop)
     }
 }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use super::instances::Types;
 use super::registration::Registration;
 use crate::checkpoint::{Checkpoint, IS_NAMED};
-use crate::db::{Database, DbError, Dialect, ReadLevel, Statement, WriteId};
+use crate::db::{Database, DbError, Dialect, Statement};
 use crate::poison::State;
 
 /// Events of one type that a projection lacks, although a build of it handles that type.
@@ -68,9 +68,7 @@ impl Tallies<'_> {
         loop {
             let select = Statement::new("SELECT part, locked FROM ev_checkpoint WHERE name = ?1");
             let (mut known, mut statements) = (Types::new(), Vec::new());
-            for mut row in
-                db.read(ReadLevel::Linearizable, select.clone().bind(self.name())).await?
-            {
+            for mut row in db.read_all(select.clone().bind(self.name())).await? {
                 let (kind, is_hidden): (String, bool) = (row.take(0)?, row.take::<i64>(1)? != 0);
                 if is_hidden && own.contains(&kind) {
                     let show = format!("UPDATE ev_checkpoint SET locked = 0 WHERE {IS_NAMED}");
@@ -90,7 +88,7 @@ impl Tallies<'_> {
             let lock = Statement::new("UPDATE ev_projection SET oldest = oldest WHERE name = ?1");
             let is_unchanged = select.bind(self.name()).expect(known.len() as u64);
             statements.splice(..0, [lock.bind(&self.of.name), is_unchanged]);
-            match db.write(&WriteId::random(), statements.into()).await {
+            match db.write_new(statements).await {
                 // Another projector has added a type meanwhile.
                 Err(DbError::Unmet { .. }) => {}
                 written => return written.map(|_| &known - own),
@@ -200,7 +198,7 @@ impl Tallies<'_> {
         .into();
 
         let mut sums = BTreeMap::<String, (i64, i64)>::new();
-        for mut row in db.read(ReadLevel::Linearizable, query).await? {
+        for mut row in db.read_all(query).await? {
             let (events, doubtful) = sums.entry(row.take(0)?).or_default();
             *events += row.take::<i64>(1)?;
             *doubtful += row.take::<i64>(2)?;

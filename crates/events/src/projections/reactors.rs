@@ -3,7 +3,7 @@
 use super::error::Error;
 use crate::checkpoint::Progress;
 use crate::consumer::{PREFIX, Saved};
-use crate::db::{Database, Dialect, ReadLevel, Row, Statement};
+use crate::db::{Database, Dialect, Row, Statement};
 use crate::feed;
 use crate::poison::Poisons;
 
@@ -33,11 +33,11 @@ pub(super) async fn all(db: &dyn Database) -> Result<Vec<Reactor>, Error> {
         });
     }
     let conductors = Statement::new("SELECT id, name, head FROM ev_log WHERE kind = 'conductor'");
-    for mut log in db.read(ReadLevel::Linearizable, conductors).await? {
+    for mut log in db.read_all(conductors).await? {
         let (stored, stream) = (format!("conductor:{}", log.take::<i64>(0)?), log.take(1)?);
         let (stream, head): (String, u64) = (stream, log.take(2)?);
         let query = Statement::new("SELECT part, position FROM ev_checkpoint WHERE name = ?1");
-        for mut row in db.read(ReadLevel::Linearizable, query.bind(&stored)).await? {
+        for mut row in db.read_all(query.bind(&stored)).await? {
             let (id, position): (String, u64) = (row.take(0)?, row.take(1)?);
             let (name, poisons) =
                 (format!("{stream}/{id}"), Poisons::of(&format!("{stored}:{id}")));
@@ -56,5 +56,5 @@ async fn checkpoints(db: &dyn Database, prefix: &str) -> Result<Vec<Row>, Error>
          WHERE name{order} > ?1 AND name{order} < ?2 AND part = ?3"
     );
     let query = Statement::new(sql).bind(prefix).bind(prefix.replace(':', ";")).bind("");
-    Ok(db.read(ReadLevel::Linearizable, query).await?)
+    Ok(db.read_all(query).await?)
 }

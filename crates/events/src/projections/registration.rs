@@ -12,7 +12,7 @@ use super::error::Error;
 use super::message::ProjectionNotification;
 use super::passed::Tallies;
 use crate::checkpoint::Checkpoint;
-use crate::db::{Batch, Database, DbError, Dialect, ReadLevel, Row, Statement, WriteId};
+use crate::db::{Batch, Database, DbError, Dialect, Row, Statement};
 use crate::log::dropped;
 use crate::poison::{Poisons, State};
 use crate::schema;
@@ -63,7 +63,7 @@ fn select(rest: &str) -> Statement {
 impl Registration {
     pub(super) async fn all(db: &dyn Database) -> Result<Vec<Registration>, Error> {
         let query = select("ORDER BY p.name");
-        db.read(ReadLevel::Linearizable, query).await?.into_iter().map(Self::from_row).collect()
+        db.read_all(query).await?.into_iter().map(Self::from_row).collect()
     }
 
     pub(super) async fn find(db: &dyn Database, name: &str) -> Result<Option<Registration>, Error> {
@@ -149,7 +149,7 @@ impl Registration {
         let mut statements = change.into().statements;
         statements.extend([counter.create(db.dialect()), counter.bind(raise.to_owned())]);
         let batch = Batch { statements, topics: vec![format!("log:{}", self.log_id)] };
-        Ok(db.write(&WriteId::random(), batch).await?.first().map_or(0, |done| done.rows))
+        Ok(db.write_new(batch).await?.first().map_or(0, |done| done.rows))
     }
 
     /// Returns the number up to which a generation has looked at all events, except for those of
@@ -212,8 +212,7 @@ impl Registration {
         let query = Statement::new(sql).bind(self.log_id).bind(*range.start()).bind(*range.end());
         let poisons = self.poisons(generation);
         let query = query.bind(&poisons.copy).bind(self.aggregate_type.clone());
-        let rows =
-            db.read(ReadLevel::Linearizable, query.bind(poisons.name(State::Stopped))).await?;
+        let rows = db.read_all(query.bind(poisons.name(State::Stopped))).await?;
         rows.into_iter().map(Behind::from_row).collect()
     }
 
@@ -241,7 +240,7 @@ impl Registration {
         let query = Statement::new(sql).bind(self.log_id).bind(self.aggregate_type.clone());
         let poisons = self.poisons(generation);
         let query = query.bind(settled).bind(&poisons.copy).bind(poisons.name(State::Stopped));
-        let rows = db.read(ReadLevel::Linearizable, query.bind(after)).await?;
+        let rows = db.read_all(query.bind(after)).await?;
         rows.into_iter().map(Behind::from_row).collect()
     }
 
@@ -268,8 +267,7 @@ impl Registration {
                         Checkpoint::new(poisons.name(State::Stopped), notification.aggregate_id);
                     let sql =
                         "DELETE FROM ev_checkpoint WHERE name = ?1 AND part = ?2 AND position = ?3";
-                    db.write(&WriteId::random(), row.bind(sql.to_owned()).bind(stop).into())
-                        .await?;
+                    db.write_new(row.bind(sql.to_owned()).bind(stop)).await?;
                 } else if events > 0 && !has_failed {
                     all.push(notification);
                 }

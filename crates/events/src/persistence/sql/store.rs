@@ -8,7 +8,7 @@ use tokio::sync::RwLock;
 use super::plan::Planner;
 use super::writer::Writer;
 use crate::combine::Combiner;
-use crate::db::{self, Database, DbError, ReadLevel};
+use crate::db::{self, Database, DbError};
 use crate::lease::{Lease, Loss};
 use crate::log::{Filter, Pages, Window};
 use crate::payload::Packet;
@@ -127,7 +127,7 @@ impl OffsetRepository for Store {
 impl QueueRepository for Store {
     async fn load_queue_messages(&self, count: usize) -> Result<Vec<QueueMessage>, Error> {
         let query = self.sql.driver.select_queue_messages(&self.sql.app, count);
-        let rows = self.db.read(ReadLevel::Linearizable, query).await?;
+        let rows = self.db.read_all(query).await?;
         rows.into_iter().map(|row| self.sql.driver.scan_queue_message(row)).collect()
     }
 }

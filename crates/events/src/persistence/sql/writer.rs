@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::plan::Planner;
 use crate::combine::Target;
-use crate::db::{Batch, Database, DbError, Done, Fate, WriteId};
+use crate::db::{Batch, Database, DbError, Done, Fate};
 use crate::feed::Position;
 use crate::lease::Fence;
 use crate::limits::BATCH_OPERATIONS_MAX;
@@ -63,7 +63,7 @@ impl Target for Writer {
             batch.statements.extend(self.sql.plan(operation, later)?);
             causes.resize(batch.statements.len(), Some(operation));
         }
-        let done = self.db.write(&WriteId::random(), batch).await.map_err(|error| {
+        let done = self.db.write_new(batch).await.map_err(|error| {
             match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
                 Some((0, _)) => Error::LockExpired,
                 Some((1, _)) if written > 0 => Error::LockNotRenewed(DbError::Refused(

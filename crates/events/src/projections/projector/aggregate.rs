@@ -106,10 +106,7 @@ impl<P: Projection> AggregateProjector<P> {
     /// A failed aggregate is no error. Another error, such as an unknown payload, is returned after
     /// all other aggregates are done.
     pub async fn run(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
-            return Ok(());
-        };
-        self.core.while_present(self.catch_up(stop)).await
+        self.core.run(stop, self.catch_up(stop)).await
     }
 
     async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
@@ -133,10 +130,7 @@ impl<P: Projection> AggregateProjector<P> {
         listener: &dyn Listener,
         stop: &CancellationToken,
     ) -> Result<(), Error> {
-        let Some(_running) = stop.run_until_cancelled(self.core.running.lock()).await else {
-            return Ok(());
-        };
-        self.core.while_present(self.listen(listener, stop)).await
+        self.core.run(stop, self.listen(listener, stop)).await
     }
 
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {

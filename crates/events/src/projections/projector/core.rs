@@ -14,7 +14,7 @@ use super::load::{Source, Wanted};
 use super::options::{ProjectionErrorAction, ProjectorOptions};
 use super::storage::{ProjectionRawState, ProjectorStorage, ProjectorTransaction};
 use crate::backoff::Backoff;
-use crate::db::{DbError, Dialect, Statement, WriteId};
+use crate::db::{DbError, Dialect, Statement};
 use crate::feed::SqlFeed;
 use crate::payload::Registry;
 use crate::poison::{self, Attempt, State};
@@ -57,7 +57,7 @@ pub(super) struct Core<P> {
     /// Attempts after which an event is parked, or 0.
     pub(super) park_after: AtomicU32,
     /// Held during a run.
-    pub(super) running: Mutex<()>,
+    running: Mutex<()>,
     /// Says that an operator may have asked for a reset or a rebuild.
     asked: Notify,
     /// The active generation of the last attempt.
@@ -133,11 +133,15 @@ impl<P: Projection> Core<P> {
         Ok(tallies.join(&**self.storage.db(), &self.storage.types).await.map(drop)?)
     }
 
-    /// Does `work` as a projector that the others count as running.
-    pub(super) async fn while_present(
+    /// Waits for an earlier run to end. Then does `work`, and meanwhile sends heartbeats.
+    pub(super) async fn run(
         &self,
+        stop: &CancellationToken,
         work: impl Future<Output = Result<(), Error>>,
     ) -> Result<(), Error> {
+        let Some(_running) = stop.run_until_cancelled(self.running.lock()).await else {
+            return Ok(());
+        };
         let done = tokio::select! {
             biased;
             never = self.presence.stay() => match never {},
@@ -430,7 +434,7 @@ impl<P: Projection> Core<P> {
         let db = self.storage.db();
         let mut batch = vec![of.check_wanted(db.dialect(), generation), head];
         batch.extend(of.settle(db.dialect(), generation, no));
-        match db.write(&WriteId::random(), batch.into()).await {
+        match db.write_new(batch).await {
             // An operator has replaced the generation, or restored the database.
             Ok(_) | Err(DbError::Unmet { .. }) => Ok(()),
             Err(error) => Err(error.into()),
@@ -447,7 +451,7 @@ impl<P: Projection> Core<P> {
             ),
         });
         loop {
-            let done = db.write(&WriteId::random(), delete.clone().bind(name).into()).await?;
+            let done = db.write_new(delete.clone().bind(name)).await?;
             if done.iter().all(|it| it.rows == 0) {
                 return Ok(());
             }
@@ -471,7 +475,7 @@ impl<P: Projection> Core<P> {
             effects.statements.len(),
         );
         effects.push(Statement::new(claim).bind(&of.name).bind(generation).expect(1));
-        ignore_unmet(last, db.write(&WriteId::random(), effects.statements.into()).await)
+        ignore_unmet(last, db.write_new(effects.statements).await)
     }
 }
 

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::options::ProjectorOptions;
 use crate::checkpoint::Checkpoint;
-use crate::db::{Database, DbError, Fate, Statement, WriteId};
+use crate::db::{Database, DbError, Fate, Statement};
 use crate::feed::SqlFeed;
 use crate::lease::Lease;
 use crate::limits::{KEY_BYTES_MAX, NAME_BYTES_MAX, check_name};
@@ -131,7 +131,7 @@ impl ProjectorStorage {
                       AND COALESCE(aggregate_type, '') = ?4";
         let update = Statement::new(update).bind(&self.name).bind(i64::from(self.can_rebuild));
         let update = update.bind(stream.id()).bind(self.aggregate_type.clone().unwrap_or_default());
-        match db.write(&WriteId::random(), vec![insert, update.expect(1)].into()).await {
+        match db.write_new(vec![insert, update.expect(1)]).await {
             Err(DbError::Unmet { .. }) => Err(Error::Invalid(format!(
                 "the projection {} exists for another stream or type: choose another name",
                 self.name
@@ -399,7 +399,7 @@ impl ProjectorTransaction<'_> {
         if self.has_marked && !self.is_uncommitted {
             let clear = "UPDATE ev_checkpoint SET locked = 0 WHERE name = ?1 AND part = ?2";
             let batch = vec![self.lease.fence().check(dialect), self.checkpoint.bind(clear.into())];
-            cleared = self.storage.db().write(&WriteId::random(), batch.into()).await;
+            cleared = self.storage.db().write_new(batch).await;
         }
         let released = self.lease.release().await;
         match cleared.and(released) {
@@ -450,7 +450,7 @@ impl ProjectorTransaction<'_> {
         statements.extend(updates);
         let own = statements.len();
         statements.extend(effects);
-        let Err(error) = db.write(&WriteId::random(), statements.into()).await else {
+        let Err(error) = db.write_new(statements).await else {
             return Ok(());
         };
         Err(match error {

@@ -59,10 +59,7 @@ impl<P: Projection> StreamProjector<P> {
     /// Catches up with the stream's end, and finishes a rebuild. A second call waits for the first.
     /// After `stop`, commits what is handled, and returns.
     pub async fn run(&self, stop: &CancellationToken) -> Result<(), Error> {
-        let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
-            return Ok(());
-        };
-        self.0.while_present(self.catch_up(stop)).await
+        self.0.run(stop, self.catch_up(stop)).await
     }
 
     async fn catch_up(&self, stop: &CancellationToken) -> Result<(), Error> {
@@ -78,10 +75,7 @@ impl<P: Projection> StreamProjector<P> {
         listener: &dyn Listener,
         stop: &CancellationToken,
     ) -> Result<(), Error> {
-        let Some(_running) = stop.run_until_cancelled(self.0.running.lock()).await else {
-            return Ok(());
-        };
-        self.0.while_present(self.listen(listener, stop)).await
+        self.0.run(stop, self.listen(listener, stop)).await
     }
 
     async fn listen(&self, listener: &dyn Listener, stop: &CancellationToken) -> Result<(), Error> {

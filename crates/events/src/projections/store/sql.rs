@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::strategy::{PersistenceStrategy, SharedTable};
 use super::traits::{EventStore, EventStream, ReadOnlyEventStore, check_append, check_stream_name};
-use crate::db::{Access, Batch, Database, DbError, Dialect, Row, Statement, Tx, WriteId};
+use crate::db::{Access, Batch, Database, DbError, Dialect, Row, Statement, Tx};
 use crate::feed::SqlFeed;
 use crate::limits::PAGE_BYTES_MAX;
 use crate::log::{LogTable, Pages, Source, Window};
@@ -169,7 +169,7 @@ impl SqlEventStore {
             return Ok(());
         }
         let (batch, owners) = self.plan(&log, messages, is_next)?;
-        let Err(error) = self.db.write(&WriteId::random(), batch).await else { return Ok(()) };
+        let Err(error) = self.db.write_new(batch).await else { return Ok(()) };
         Err(self.explain(&log, messages, &owners, error).await)
     }
 
