@@ -1,5 +1,5 @@
 //! A private copy of a database's file, for `quire schema check`. It is a page store without a log
-//! or a checkpoint, so its pages stay in files without a name.
+//! or a checkpoint, so its pages stay in unnamed temporary files.
 
 use std::path::Path;
 use std::sync::Arc;

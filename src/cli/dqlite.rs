@@ -1,6 +1,6 @@
 //! `quire import-dqlite` and `quire export-dqlite` convert between dqlite's data directory and that
-//! of a [hosted](crate::node::hosted) node. `quire compare-dqlite` only says which of several is the
-//! newest.
+//! of a node in [Quire's libdqlite](crate::node::hosted). `quire compare-dqlite` only says which of
+//! several is the newest.
 //!
 //! *Invariant*: an import only reads its sources. The new directory appears whole, or not at all.
 

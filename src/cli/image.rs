@@ -1,4 +1,5 @@
-//! A node in the image whose user has chosen another data directory than the image's volume.
+//! A node in the container image whose user has chosen another data directory than the image's
+//! volume.
 //!
 //! *Invariant*: a node never leaves the data in the volume behind without a word.
 

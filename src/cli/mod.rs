@@ -5,9 +5,9 @@
 //! in use and a data directory of another cluster. An error is one line on stderr. Logs go to
 //! stderr, and results to stdout.
 //!
-//! *Invariant*: only these read the command line and decide exit codes. All other code
-//! prints nothing, with one exception: if an application embeds a node and has set up no logging,
-//! the node prints the reason of a fatal error.
+//! *Invariant*: only this module and `quire-cli` read the command line and decide exit codes. All
+//! other code prints nothing, with one exception: if an application embeds a node and has set up no
+//! logging, the node prints the reason of a fatal error.
 
 mod cert;
 mod copy;

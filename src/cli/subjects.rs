@@ -27,7 +27,8 @@ pub(super) const SUBJECTS: [(&str, &[&str]); 9] = [
     ("In place of dqlite", &["import-dqlite", "export-dqlite", "compare-dqlite"]),
 ];
 
-/// Orders the commands of `quire` by subject. Two crates declare them, so clap cannot know that order.
+/// Orders the commands of `quire` by subject. Two crates declare them, so clap cannot know that
+/// order.
 pub(super) fn order(mut quire: clap::Command) -> clap::Command {
     let names = SUBJECTS.iter().flat_map(|(_, names)| names.iter());
     for (position, name) in names.enumerate() {

@@ -118,7 +118,7 @@ pub(crate) struct Hooks {
     parts: OnceLock<AttachedParts>,
     /// Time when another founder last sent [`Question::Found`] while this node had no cluster.
     asked_at: Mutex<Option<Instant>>,
-    /// Address that the leader of a hosted cluster has last told this node.
+    /// In libdqlite: the address with which a leader has last called this node.
     inviter: Mutex<Option<String>>,
 }
 
@@ -203,12 +203,12 @@ impl Hooks {
         Ok(NodeStatus { cluster, ..own }.encode())
     }
 
-    /// Returns where a hosted node that has lost its data can ask for the leader.
+    /// Returns where a node in libdqlite can ask for the leader after it has lost its data.
     pub(crate) fn inviter(&self) -> Option<String> {
         self.inviter.lock().clone()
     }
 
-    /// Notes durably that this node has founded `cluster` alone.
+    /// Records durably that this node has founded `cluster` alone.
     pub(crate) fn found_alone(&self, cluster: u64) -> io::Result<()> {
         self.change_stored(|stored| StoredIdentity {
             entries_needed: None,
@@ -216,7 +216,7 @@ impl Hooks {
         })
     }
 
-    /// Notes durably that this node is one of the founders of `cluster`.
+    /// Records durably that this node is one of the founders of `cluster`.
     pub(crate) async fn begin_founding(self: &Arc<Hooks>, cluster: u64) -> io::Result<()> {
         self.note(move |stored| {
             let founding = !stored.joined;
@@ -230,9 +230,9 @@ impl Hooks {
         self.stored.lock().joined
     }
 
-    /// Notes durably that a leader has confirmed this node's membership. With this note the node
-    /// cannot join as a new node after it was removed. `entries` is the number of log entries that
-    /// the leader had applied at the confirmation.
+    /// Records durably that a leader has confirmed this node's membership. With this record the
+    /// node cannot join as a new node after it was removed. `entries` is the number of log entries
+    /// that the leader had applied at the confirmation.
     pub(crate) async fn remember_joined(self: &Arc<Hooks>, entries: u64) -> io::Result<()> {
         self.note(move |stored| stored.with_admission(entries)).await
     }
@@ -243,7 +243,7 @@ impl Hooks {
         self.stored.lock().entries_needed
     }
 
-    /// Notes durably that this node has applied [`Hooks::entries_needed`] entries.
+    /// Records durably that this node has applied [`Hooks::entries_needed`] entries.
     pub(crate) async fn note_caught_up(self: &Arc<Hooks>) -> io::Result<()> {
         self.note(|stored| StoredIdentity { entries_needed: None, others: Vec::new(), ..stored })
             .await
@@ -273,7 +273,8 @@ impl Hooks {
     }
 
     /// Answers [`Question::Ended`]: an operator has recovered a new cluster from the data of this
-    /// node's cluster. Notes durably that the new cluster replaces the old one, and stops the node.
+    /// node's cluster. Records durably that the new cluster replaces the old one, and stops the
+    /// node.
     async fn end(self: &Arc<Hooks>, member: &Member, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let End { old, new, address } = End::decode(body).map_err(PeerRefusal::new)?;
         let own_cluster = self.cluster_and_address().0;
@@ -284,8 +285,8 @@ impl Hooks {
         self.give_way(member, address).await.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
-    /// Notes durably that the cluster at `address` has replaced this node's cluster. Stops the
-    /// node, even if that note cannot be written.
+    /// Records durably that the cluster at `address` has replaced this node's cluster. Stops the
+    /// node, even if that record cannot be written.
     pub(crate) async fn give_way(
         self: &Arc<Hooks>,
         member: &Member,
@@ -308,7 +309,7 @@ impl Hooks {
 
     /// Answers [`Question::Progress`].
     async fn answer_progress(&self, member: &Member) -> Result<Bytes, PeerRefusal> {
-        // Such a node may have promised more than its log says.
+        // Such a node may have voted for or acknowledged more than its log shows.
         if member.network().is_silent() || !self.has_history() {
             return Err(PeerRefusal::new("this node has lost data"));
         }
@@ -328,7 +329,7 @@ impl Hooks {
         marked.ok_or_else(stopping)?.map(|()| Bytes::new()).map_err(PeerRefusal::new)
     }
 
-    /// Notes durably whether this node is silent.
+    /// Records durably whether this node is recovering: it may have forgotten its votes.
     pub(crate) async fn remember_silence(self: &Arc<Hooks>, silent: bool) -> io::Result<()> {
         self.note(move |stored| match silent {
             true if !stored.silent => StoredIdentity { silent, ..stored.with_entries_needed() },
@@ -533,7 +534,7 @@ async fn join(member: &Arc<Member>, from: NodeId, body: &[u8]) -> Result<Bytes, 
     // The pings below must not take a slow name server for an absent node.
     member.network().identity().wait_for_name(address).await;
     if past != Past::Fresh {
-        // The caller may have a new address. Every node notes it, not only the leader. If all
+        // The caller may have a new address. Every node records it, not only the leader. If all
         // members have moved, they must reach each other before they can elect a leader.
         member.note_moved(id, address).await;
     }

@@ -1,7 +1,7 @@
 //! Decides when the node makes a checkpoint, purges the log, and frees unused memory.
 //!
 //! *Invariant*: a failed checkpoint is retried. Of several failures in a row, only the first is
-//! logged as an error. A lasting failure is a concern until a checkpoint succeeds.
+//! logged as an error. A lasting failure raises an alarm until a checkpoint succeeds.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,11 +24,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time without writes after which a checkpoint is due.
 const IDLE: Duration = Duration::from_secs(3);
 
-/// A checkpoint writes a record of all databases. So after the last checkpoint, one that is due only
-/// to a pause or a drop waits [`IDLE`] for each this many databases.
+/// A checkpoint writes a record of all databases. So one that is due only to a pause or a drop
+/// waits [`IDLE`] after the last one for each this many databases: 6 s with 10,000.
 const DATABASES_PER_WAIT: usize = 5000;
 
-/// Time after which failed or blocked checkpoints are a concern.
+/// Time after which failed or blocked checkpoints raise an alarm.
 const LASTING: Duration = Duration::from_secs(5);
 
 /// Time without writes after which the node frees its caches, and purges the entries that no
@@ -50,7 +50,7 @@ struct Failures {
 }
 
 impl Failures {
-    /// Notes the result of a checkpoint that began at `now`.
+    /// Records the result of a checkpoint that began at `now`.
     fn note(&mut self, member: &Member, error: Option<&Failure>, now: Duration) {
         let mut changed = member.catalog().changed().into_iter();
         let blocked = changed.find(|store| store.is_checkpoint_blocked());
@@ -81,7 +81,7 @@ impl Failures {
         }
     }
 
-    /// Notes that no database waits for a failed or blocked checkpoint.
+    /// Clears the alarm, because no database waits for a failed or blocked checkpoint.
     fn end(&mut self, member: &Member) {
         if std::mem::take(self).times.is_some() && member.concerns().has(Concern::Checkpoints) {
             member.concerns().report(Concern::Checkpoints, None);
@@ -118,6 +118,7 @@ pub(crate) async fn keep(
             _ = stopping.wait_for(|stop| *stop) => return,
             () = tokio::time::sleep(POLL_INTERVAL) => {}
         }
+
         // The allocator does not return freed memory to the system by itself. This task returns it
         // after each checkpoint, but a node that only reads makes no checkpoints. So the task also
         // returns memory when the clients' usage has fallen far below its peak.
@@ -127,6 +128,7 @@ pub(crate) async fn keep(
             member.env().executor.blocking(give_back_memory).await;
             clients_peak_bytes = clients_bytes;
         }
+
         // Runs on a blocking thread, because the check takes the catalog's locks. The apply thread
         // may hold these locks while it reads pages.
         let of = member.clone();
@@ -142,6 +144,7 @@ pub(crate) async fn keep(
         }
         let idle = now.saturating_sub(seen.1) > IDLE;
         let short = member.catalog().room().is_short();
+
         if applied == member.catalog().recorded().last && !short {
             checkpointed = now;
             failures.end(&member);
@@ -169,12 +172,14 @@ pub(crate) async fn keep(
             }
             continue;
         }
+
         let old = now.saturating_sub(checkpointed) > limits::CHECKPOINT_EVERY;
         let has_waited = now.saturating_sub(last_attempt) >= record_wait(databases);
         let is_welcome = (idle || has_dropped) && has_waited;
         if !is_welcome && !short && !due && !old && !failures.is_retry_due(now) {
             continue;
         }
+
         last_attempt = now;
         let done = member.checkpoint().await;
         failures.note(&member, done.as_ref().err(), now);
@@ -182,6 +187,8 @@ pub(crate) async fn keep(
             tried = applied;
         }
         if let Ok(Some(index)) = done {
+            // The checkpoint has made these entries needless here. On a nearly full disk, room
+            // matters more than sparing a follower a snapshot.
             let keep_bytes = if short { limits::LOG_SEGMENT_BYTES } else { u64::MAX };
             let keep_bytes = limits.log_keep_bytes.min(keep_bytes);
             let held_bytes = if short { 0 } else { limits::LOG_HELD_BYTES_MAX };
@@ -214,7 +221,7 @@ impl Look {
     }
 }
 
-/// Returns the least time from one checkpoint to the next, if nothing urges that one.
+/// Returns the least time from one checkpoint to the next, unless the next is urgent.
 fn record_wait(databases: usize) -> Duration {
     let times = u32::try_from(databases / DATABASES_PER_WAIT).unwrap_or(u32::MAX);
     IDLE.saturating_mul(times).min(limits::CHECKPOINT_EVERY)
@@ -258,7 +265,7 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
     join_all(others.map(ask)).await.into_iter().try_fold(folded, |least, it| Some(least.min(it?)))
 }
 
-/// Purges the log up to index `folded`, which the last checkpoint covers, but keeps the newest
+/// Purges the log up to index `covered`, which the last checkpoint covers, but keeps the newest
 /// `keep_bytes`. Also keeps the entries that a follower will need after its snapshot (`holds`), if
 /// they add at most `held_bytes`. Entries that an archive lacks stay too, up to `ARCHIVE_LOG_TIMES`
 /// times `limits.log_keep_bytes`. A `held_bytes` of 0 means that the disk is nearly full. Then
@@ -277,7 +284,7 @@ async fn purge(member: &Member, holds: &PurgeHolds, folded: u64, keep_bytes: u64
     purge_to(member, folded, keep_bytes).await;
 }
 
-/// Purges the log up to index `folded`, but keeps the newest `keep_bytes`.
+/// Purges the log up to index `covered`, but keeps the newest `keep_bytes`.
 async fn purge_to(member: &Member, folded: u64, keep_bytes: u64) {
     let log = member.log();
     let first = log.state().purged.map_or(0, |purged| purged.index + 1);

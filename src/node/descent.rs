@@ -1,8 +1,10 @@
-//! Follows where this cluster comes from, as its own database records it: from copies of all
-//! voters ([`crate::member::copies`]), or from clusters that it was recovered or restored from.
+//! Tracks where this cluster comes from, as the database `_quire` records it: from copies of all
+//! voters' directories ([`crate::member::copies`]), or from clusters that it was recovered or
+//! restored from. A copied cluster must not delete the backups of its original.
 //!
-//! *Invariant*: a member that has started from a copy is *settled* only after a voter has vouched
-//! for it, or after the record is committed. Only a settled voter vouches. An original is settled.
+//! *Invariant*: a member that has started from a copy is *settled* (it stops counting as a copy)
+//! only after a settled voter has answered it, or after the cluster has committed the record that
+//! all voters are copies. A member on its original directory is settled from its start.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,7 +67,7 @@ async fn follow(member: &Arc<Member>, mut replaced: Vec<u64>) {
     }
 }
 
-/// A new leader looks at once, so that its records come before any new member.
+/// Ends early on a new leader, so that its records come before any new member.
 async fn pause(leadership: &mut watch::Receiver<Leadership>) {
     tokio::select! {
         biased;

@@ -1,7 +1,8 @@
-//! A node in a *host*: a program that was written for dqlite's library. The crate `quire-dqlite` has
-//! the C functions, and docs/libdqlite.md says what a host can expect.
+//! A *hosted* node runs inside a *host program*, such as LXD, that was written for libdqlite. The
+//! crate `quire-dqlite` has the C functions, and docs/libdqlite.md says what such a program can
+//! expect.
 //!
-//! The host has files of its own in the directory that it names. The node's are below `quire/`.
+//! The program has files of its own in the directory that it names. The node's are below `quire/`.
 //!
 //! *Invariant*: neither Quire nor dqlite starts empty beside the other's data. A node
 //! founds no cluster in a directory that shows that it was a member of one.
@@ -35,10 +36,11 @@ const DATA: &str = "quire";
 /// go-dqlite's list of the members. A new founder has only itself there.
 const MEMBERS_FILE: &str = "cluster.yaml";
 
-/// A host does not retry a transaction that the node has ended, so it gets all the time it wants.
+/// A host program does not retry a transaction that the node has ended, so it gets all the time it
+/// wants.
 const PATIENCE: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// The clients of a host all come from one address: its own.
+/// The clients of a host program all come from one address: its own.
 const CONNECTIONS_MAX: u32 = 8192;
 
 /// dqlite has no such limit, and Juju has a database for each model.
@@ -47,15 +49,15 @@ const DATABASES_MAX: u32 = 100_000;
 /// Has room for SQLite's largest value. `limits.memory` still applies.
 const FRAME_BYTES_MAX: u64 = 1 << 30;
 
-/// Returns the milliseconds since 1970, between a set bit and 21 random ones. Hosts expect the
-/// members in the order in which they have joined, and a node lists them by their ids.
+/// Returns the milliseconds since 1970, between a set bit and 21 random ones. Host programs expect
+/// the members in the order in which they have joined, and a node lists them by their ids.
 pub fn new_id() -> NodeId {
     let env = Env::real();
     let now = u64::try_from(env.clock.unix().as_millis()).unwrap_or_default();
     1 << 63 | now << 21 | env.random.next_u64() >> 43
 }
 
-/// The directory that a host names.
+/// The directory that a host program passes to libdqlite.
 #[derive(Clone, Debug)]
 pub struct HostDir(PathBuf);
 
@@ -139,7 +141,7 @@ impl HostDir {
         }
         self.write_guard()?;
 
-        // In dqlite a lone voter leads at once, and hosts do not wait for that.
+        // In dqlite a single voter leads at once, and host programs do not wait for that.
         let members = member.core().view().members;
         let is_founding = members.is_empty() && member.config().bootstrap;
         if is_founding || members.iter().filter(|it| it.votes()).map(|it| it.id).eq([member.id()]) {

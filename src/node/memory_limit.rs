@@ -1,8 +1,8 @@
-//! Finds the memory that this node may use, and fits its buffers to that. It is the machine's memory,
-//! or the limit of the process's control group (cgroup) if that is smaller.
+//! Finds the memory that this node may use, and fits its buffers to that. It is the machine's
+//! memory, or the limit of the process's control group (cgroup) if that is smaller.
 //!
-//! *Invariant*: a limit that cannot be read or understood is ignored. No size from here refuses what
-//! a leader has committed.
+//! *Invariant*: a limit that cannot be read or understood is ignored. No size from here refuses
+//! what a leader has committed.
 
 use std::path::Path;
 
@@ -19,7 +19,8 @@ const OVERLAY_BYTES_MIN: usize = 64 << 20;
 const OVERLAY_BYTES_MAX: u64 = 512 << 20;
 
 /// Each page in a temporary file needs some memory too. So uncommitted transactions may fill files
-/// of this many times the node's memory, in which each page is twice: as an image, and in its delta.
+/// of this many times the node's memory, in which each page is twice: as an image, and in its
+/// delta.
 const SPILL_TIMES: u64 = 6;
 
 /// Returns `limits.memory`, or its default.

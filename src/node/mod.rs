@@ -162,9 +162,9 @@ impl Node {
         Node::start_with(config, None).await
     }
 
-    /// Starts a node with a schema gate for these updates, in the place of `schema.dir`. The last
-    /// member that gets new updates applies them for all. Call [`Node::wait_ready`] before you use
-    /// the gate's database, which is `main` unless `config.schema.database` names another.
+    /// Starts a node with a schema gate for these updates, instead of `schema.dir`. The last member
+    /// that gets new updates applies them for all. Call [`Node::wait_ready`] before you use the
+    /// gate's database, which is `main` unless `config.schema.database` names another.
     ///
     /// ```no_run
     /// # async fn example(config: quire::node::Config) -> anyhow::Result<()> {
@@ -241,11 +241,12 @@ impl Node {
     ) -> Result<Node, NodeError> {
         let Surroundings { mut listener, mut dialer, disk, env, .. } = on;
         if let Some(names) = names.clone() {
-            // A host's node reaches itself where it listens.
+            // In libdqlite, a node reaches itself where it listens, without a lookup.
             let exempt = config.hosted.is_some().then(|| config.address.clone());
             dialer = Arc::new(NamedDial { names, plain: dialer, exempt });
         }
         let (disk_watch, disk) = DiskWatch::wrap(disk, env.executor);
+
         // A command that finds this socket waits for the start, instead of trying the port.
         let of_host = config.hosted.as_ref().and_then(|hosted| hosted.control_dir.as_ref());
         let control_dir = has_directory.then_some(&config.data_dir).or(of_host);
@@ -253,6 +254,9 @@ impl Node {
             control_dir.and_then(|dir| security::bind_control(dir)).unzip();
         let tls = security::load(&config)?;
         let dialer = tls.as_ref().map_or(dialer.clone(), |tls| tls.dialer(dialer));
+
+        // A directory of a newer build is refused before a pending recovery writes to it. That
+        // recovery changes `node.toml`, so the file is read twice.
         StoredIdentity::load(&*disk)?;
         refuse_newer_formats(&*disk)?;
         relist::carry_out(&disk, &config)?;
@@ -270,6 +274,9 @@ impl Node {
             let is_member = known.as_ref().is_some_and(|it| it.cluster.is_some() && !it.founding);
             tls.recall_marks(&disk, is_member).map_err(failed(marks::FILE))?;
         }
+
+        // Before the log is opened, other nodes are asked: this directory must not be the copy of a
+        // running node, or belong to a cluster that was replaced.
         let before = known.as_ref().map(|known| known.address.clone());
         if let Some(names) = &names {
             // The next checks must not take a slow name server for an absent node.
@@ -285,6 +292,7 @@ impl Node {
         }
         strangers::check(&disk, &config, &stored, &dialer).await?;
         outdated::check(&disk, &stored, &dialer).await?;
+
         let log = log_repair::open_log(
             &mut listener,
             tls.as_deref(),
@@ -298,6 +306,8 @@ impl Node {
         if is_new && !log.state().is_empty() {
             return Err(NodeError::Configuration(NO_IDENTITY.to_owned()));
         }
+
+        // The databases open at their last checkpoint, from which the log must continue.
         let catalog = Arc::new(Catalog::open(disk.clone()).map_err(cannot_open)?);
         let overlay = memory_limit::fit(&mut config.limits, &catalog);
         finish_install(&log, &catalog)?;
@@ -320,12 +330,17 @@ impl Node {
             bytes = log.bytes_since(first),
             "applying the log entries after the last checkpoint again"
         );
+
+        // The directory has passed its checks, and now gets this address and this release.
         if has_directory || tls.is_some() {
             marks::store(&*disk, tls.as_deref()).map_err(failed(marks::FILE))?;
         }
         stored.store(&*disk).map_err(failed("node.toml"))?;
         moves::settle(&*disk)?;
         outdated::record_start(&*disk)?;
+
+        // Peers learn from the identity whether this node may vote, so it is complete before
+        // consensus runs.
         let identity = Identity::new(stored.id, stored.cluster_id());
         if !config.known_addresses().is_empty() {
             identity.other_clusters().seek(Sought::NotFound);
@@ -341,10 +356,12 @@ impl Node {
         let history = losses::recall(&*disk, &log, env.executor).map_err(failed("terms"))?;
         identity.set_history(history.clone());
         identity.other_clusters().set_replaced(stored.replaced_clusters(), &stored.address);
-        // A host decides itself at which address its node is listed.
+        // A host program decides itself at which address its node is listed.
         if config.hosted.is_none() {
             identity.set_address(config.listed_address());
         }
+
+        // A copied directory may lack entries that this node has acknowledged.
         let doubt = unsure::examine(&*disk, &config, &log, identity.promises());
         let doubt = doubt.map_err(failed("stamp"))?;
         let is_original = doubt.is_none() && identity.promises().trust().is_settled();
@@ -354,6 +371,8 @@ impl Node {
                  of its data directory: consider `member.wait_for_voters`"
             );
         }
+
+        // A node that would lead on its own first listens for calls of an existing cluster.
         let timeouts = RaftTimeouts::from(&config.timeouts);
         let is_hosted = config.hosted.is_some();
         if is_hosted && relist::has_recovered(&log.state()) {
@@ -361,12 +380,14 @@ impl Node {
             config.bootstrap = false;
         }
         let listen = match 3 * timeouts.election_max {
-            // The host's first request waits that long.
+            // The host program's first request waits that long.
             listen if is_hosted => listen.min(founder::LISTEN_MAX),
             listen if has_directory => listen,
             _ => Duration::ZERO,
         };
         let listen = config.timeouts.bootstrap.unwrap_or(listen);
+
+        // Consensus and the member are built here, but Raft runs only when peers can be answered.
         identity.set_lease(timeouts.lease());
         let is_fresh = log.state().is_empty();
         let lease = Arc::new(LeaseGuard::at_start(env.clock.clone(), &timeouts, is_fresh));
@@ -394,8 +415,10 @@ impl Node {
             clients: clients.clone().unwrap_or_else(Handle::current),
         };
         let member = Member::start(parts, config.clone(), disk_watch);
+        // This guard comes before any further `await` or `?`: it stops the threads if the start is
+        // cancelled or fails.
         let running = Running { member: Some(member.clone()), threads: None };
-        // Only after `running` exists: it stops the threads if this start is cancelled or fails.
+
         // Consensus reports no members before it runs, so they come from the applied state.
         let applied = member.catalog().clone();
         let known = env.executor.blocking(move || applied_members(&applied)).await;
@@ -404,6 +427,7 @@ impl Node {
         unasked.retain(|address| !config.known_addresses().contains(address));
         ended::ask(&unasked, &identity, &dialer).await;
         check_not_ended(&*disk, &stored, &identity)?;
+
         let members = Arc::new(MemberDial { dialer: dialer.clone(), identity: identity.clone() });
         let gate = program.map(|program| NodeGate::new(program, &member, members.clone(), &disk));
         let gate = gate.transpose()?;
@@ -424,6 +448,8 @@ impl Node {
         });
         core.raft().run();
         let listens_later = is_hosted && founder::prepare(&member, doubt.is_some(), listen).await;
+
+        // From here on, the node accepts connections.
         let (stopping, _) = watch::channel(false);
         let is_secure = !config.insecure && tls.as_ref().is_some_and(|tls| tls.demands_peers());
         let access = Access::open(member.clone(), tls.clone(), is_secure).await;
@@ -461,6 +487,8 @@ impl Node {
                  a database that records its changes fail"
             );
         }
+
+        // Background tasks. A panic in any of them ends the node.
         let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
         let promises =
             silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
@@ -492,7 +520,8 @@ impl Node {
         tasks.push(tokio::spawn(telling));
         tasks.push(tokio::spawn(outdated::keep(member.clone(), identity.clone(), dialer.clone())));
         let address = config.address.clone();
-        // A host has no list that could lead it to a later member of a recovered cluster.
+        // These are recorded so that members who join later can tell an old member that its cluster
+        // has ended. In libdqlite, an old member has no list that could lead it to them.
         let replaced = if is_hosted { Vec::new() } else { stored.replaced_clusters() };
         let registration = Registration {
             id: stored.id,
@@ -524,6 +553,7 @@ impl Node {
             let reloading = tls.clone().map(|tls| security::keep_reloading(tls, member.clone()));
             tasks.extend(reloading.map(tokio::spawn));
         }
+
         let end = member.catalog().node_end();
         let serving = tokio::spawn(end.clone().join(serving));
         let tasks = tasks.into_iter().map(|task| end.watch(task)).collect();
@@ -547,9 +577,9 @@ impl Node {
         &self.address
     }
 
-    /// Makes a client of the cluster, which follows the leader. It reaches this node through memory,
-    /// and the other members with this node's identity. So it needs no token and no certificate, and
-    /// is an admin. With [`Options::token`], it has only the roles of that token.
+    /// Makes a client of the cluster, which follows the leader. It reaches this node through
+    /// memory, and the other members with this node's identity. So it needs no token and no
+    /// certificate, and is an admin. With [`Options::token`], it has only the roles of that token.
     ///
     /// It is an ordinary client: a leader whose schema gate is closed refuses it. If you set
     /// [`Options::dial`], it reaches the other members through that, as any client would.
@@ -567,7 +597,7 @@ impl Node {
         self.disk.set_budget(bytes_max);
     }
 
-    /// Reads the files of TLS again now. The node also looks at them every few seconds.
+    /// Reloads the TLS files now. The node also checks them every few seconds.
     pub fn reload_tls(&self) {
         self.tls.iter().for_each(|tls| security::reload(tls, &self.member));
     }
@@ -643,8 +673,8 @@ impl Node {
         }
     }
 
-    /// Waits until the schema gate fails in a way for which `quire serve` would exit, and returns the
-    /// reason. The node itself goes on: it votes, and tries again.
+    /// Waits until the schema gate fails in a way for which `quire serve` would exit, and returns
+    /// the reason. The node itself goes on: it votes, and tries again.
     pub async fn wait_gate_failed(&self) -> String {
         match &self.gate {
             Some(gate) => gate.wait_failed().await,

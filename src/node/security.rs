@@ -25,7 +25,7 @@ use quire_disk::Disk;
 use super::error::{NodeError, failed};
 use quire_config::{Config, PeerTls};
 
-/// File in the data directory with a secret that the node drew or was sent.
+/// File in the data directory with a secret that the node generated or was sent.
 pub(crate) const SECRET_FILE: &str = "secret";
 
 /// Interval at which the node looks for changed certificate files.
@@ -41,7 +41,7 @@ fn has_peer_files(config: &Config) -> bool {
     config.secret_file.is_some() || config.peer_cert_file.is_some()
 }
 
-/// True when the node founds a cluster alone, on a network. It then draws a secret.
+/// True when the node founds a cluster alone, on a network. It then generates a secret.
 fn draws_secret(config: &Config) -> bool {
     let is_new = !config.data_dir.join("node.toml").exists();
     config.bootstrap
@@ -87,8 +87,8 @@ pub(super) fn check(config: &Config) -> Result<(), NodeError> {
     }))
 }
 
-/// Gives a node without files for its peers the secret in its data directory. A founder draws that
-/// secret, and an invited node fetches it.
+/// Gives a node without files for its peers the secret in its data directory. A founder generates
+/// that secret, and an invited node fetches it.
 pub(super) async fn with_secret(
     config: Config,
     disk: &dyn Disk,
@@ -201,7 +201,8 @@ pub(super) async fn keep_reloading(tls: Arc<Tls>, member: Arc<Member>) {
     }
 }
 
-/// Warns about each way in which a stranger can become an admin, or is kept out for that reason.
+/// Warns about each way in which an unknown client can become an admin, or is kept out for that
+/// reason.
 pub(super) fn warn_if_open(config: &Config, access: &Access) {
     if config.hosted.is_some() {
         return;

@@ -21,7 +21,8 @@ pub const CLIENTS_MEMORY_BYTES_MAX: u64 = 1 << 30;
 /// Smallest allowed `limits.memory`.
 pub const CLIENTS_MEMORY_BYTES_MIN: u64 = 16 << 20;
 
-/// The `limits.memory` from which the node's buffers have their full sizes: that of 1 GiB.
+/// The `limits.memory` from which the node's buffers have their full sizes: the default on a
+/// machine with 1 GiB.
 pub const FULL_SIZES_FROM_BYTES: u64 = 256 << 20;
 
 /// Returns the size of a buffer on a node with this `limits.memory`. With little memory, it shrinks
@@ -54,7 +55,7 @@ pub const IMPORT_IDLE_MAX: Duration = Duration::from_secs(600);
 /// Schedules of backups in a cluster.
 pub const SCHEDULES_MAX: usize = 1000;
 
-/// Archives of single databases. Those of `--all` or a set do not count.
+/// Archives of single databases. Those of `--all` or of a database set (`t_*`) do not count.
 pub const ARCHIVES_MAX: usize = 256;
 
 /// For an archive that is behind, the log grows to this many times `limits.log_keep_bytes`.
@@ -75,7 +76,8 @@ pub const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// Listen backlog: connections that wait to be accepted. `net.core.somaxconn` may lower this limit.
 pub const CONNECTING_MAX: i32 = 4096;
 
-/// Interval at which a node saves what it remembers of the voters' promises.
+/// Interval at which a node saves what it remembers of the voters' high-water marks: the term and
+/// the log length that each has acknowledged.
 pub const PROMISES_EVERY: Duration = Duration::from_secs(10);
 
 /// Most statements in one batch. The count is limited because a decoded statement needs up to ten
@@ -302,9 +304,9 @@ pub const MEMORY_FIXED_BYTES_MAX: u64 = 192 << 20;
 /// Limit of a node's anonymous memory, without the clients' memory. `pages` is the number of pages
 /// that the largest running transactions change together.
 ///
-/// The limit does not depend on the size of these pages. Large transactions keep most of their pages
-/// and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of their deltas are in memory at a time.
-/// Each database needs up to 4 KiB more. A machine with memory to spare may hold more page
+/// The limit does not depend on the size of these pages. Large transactions keep most of their
+/// pages and deltas in files. Only [`PARTS_IN_FLIGHT_MAX`] parts of their deltas are in memory at a
+/// time. Each database needs up to 4 KiB more. A machine with memory to spare may hold more page
 /// images than [`PAGES_HEAP_BYTES_MAX`], which adds to the result.
 pub const fn memory_bytes_max(pages: u64) -> u64 {
     let deltas = (RUN_AHEAD_BYTES_MAX * RUN_AHEAD_SHARES) as u64;
@@ -371,7 +373,7 @@ const _: () = assert!(SNAPSHOT_CHUNK_BYTES_MAX >= 1 << 16, "a chunk holds the la
 /// Timeout of a commit or a quorum round. After it, the outcome is unknown.
 pub const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Time for which no other machine may run the program of a supervisor that has fallen silent. It
+/// Time for which no other machine may run the program of a supervisor that no longer answers. It
 /// outlasts an election, so a new leader causes no restart.
 pub const SUPERVISOR_LEASE: Duration = Duration::from_secs(10);
 
@@ -417,8 +419,8 @@ pub const ENTRY_GATHERED_BYTES: usize = ENTRY_BYTES_MAX / 16;
 /// timeout, the node asks a different member.
 pub const REPAIR_ANSWER_MAX: Duration = Duration::from_secs(10);
 
-/// Longest time that a leader with a damaged copy waits for a successor. Without a successor the
-/// node stays the leader.
+/// Longest time that a leader with a damaged copy waits for another voter to take over. Without
+/// one, the node stays the leader.
 pub const HANDOVER_OF_DAMAGED_MAX: Duration = Duration::from_secs(3);
 
 /// To repair its copy, another member reads a *view*: this node's database at a fixed version. The
@@ -456,7 +458,7 @@ pub const IDLE_CONNECTIONS_MAX: usize = 8;
 /// Idle connections for transactions. Concurrent ones end together, with one sync of the log.
 pub const IDLE_OWN_CONNECTIONS_MAX: usize = 64;
 
-/// Statements and parameters of a transaction that can be replayed.
+/// Size of a concurrent transaction's transcript: its statements and parameters, kept for a replay.
 pub const TRANSCRIPT_BYTES_MAX: usize = 4 << 20;
 
 /// Steps of SQLite's virtual machine in such a transaction. Other writers wait for its replay.

@@ -59,8 +59,8 @@ pub const ADVICE_NO_CHECK: &str = ", or use --no-check";
 /// Begins the error of a schedule's run that has made all of its backups.
 pub const NOT_REMOVED: &str = "old backups cannot be removed";
 
-/// True for the error of a statement that has reached a limit of the node's settings. It would reach
-/// that limit again.
+/// True for the error of a statement that has reached a limit of the node's settings. It would
+/// reach that limit again.
 pub fn names_limit(message: &str) -> bool {
     [OUT_OF_MEMORY, TOO_SLOW, TOO_LARGE].iter().any(|limit| message.contains(limit))
 }

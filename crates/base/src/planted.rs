@@ -51,7 +51,7 @@ bugs! {
     RecordPastStage = "record-past-stage",
     /// A page of the base is overwritten only when its new image is durable elsewhere.
     CheckpointFileUnsynced = "checkpoint-file-unsynced",
-    /// The checkpoint record is written only when the folds of all databases have ended.
+    /// The checkpoint record is written only when the checkpoints of all databases have ended.
     RecordBeforeFolds = "record-before-folds",
     /// Only applied versions reach the base file.
     FoldOfHead = "fold-of-head",
@@ -59,7 +59,7 @@ bugs! {
     FoldOverReaders = "fold-over-readers",
     /// The base file serves a page only when the page matches its hash.
     PageHashIgnored = "page-hash-ignored",
-    /// A cached hash is forgotten when a fold overwrites its page.
+    /// A cached hash is forgotten when a checkpoint overwrites its page.
     OldHashKept = "old-hash-kept",
     /// A page that was read ahead is checked like any other.
     ReadAheadUnchecked = "read-ahead-unchecked",

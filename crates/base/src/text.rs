@@ -3,8 +3,8 @@
 //! A text is UTF-8, unless a byte order mark or the caller names another encoding. `encoding_rs`
 //! reads and drops that mark. Its adapter `encoding_rs_io` would hide wrong bytes behind U+FFFD.
 //!
-//! *Invariant*: no byte is replaced by a guess. An error names the line and the cure, and the caller
-//! adds the name of the file.
+//! *Invariant*: no byte is replaced by a guess. An error names the line and the cure, and the
+//! caller adds the name of the file.
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead, Read};

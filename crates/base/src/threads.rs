@@ -106,7 +106,8 @@ fn set_batch_policy(is_batch: bool) {
         std::sync::LazyLock::new(|| own_policy() == libc::SCHED_OTHER);
     if *IS_DEFAULT {
         let policy = if is_batch { libc::SCHED_BATCH } else { libc::SCHED_OTHER };
-        // SAFETY: the call only reads the parameters. If the system refuses, the node is only slower.
+        // SAFETY: the call only reads the parameters. If the system refuses, the node is only
+        // slower.
         unsafe { libc::sched_setscheduler(0, policy, &libc::sched_param { sched_priority: 0 }) };
     }
 }

@@ -193,7 +193,7 @@ impl Config {
         let t = &self.timeouts;
         let at_least_1ms = [
             ("heartbeat", t.heartbeat),
-            // A host may ask for dqlite's default, which is not to wait at all.
+            // libdqlite's host program may ask for dqlite's default, which is not to wait at all.
             ("busy", if self.hosted.is_some() { Duration::MAX } else { t.busy }),
             ("idle_writer", t.idle_writer),
             ("transaction", t.transaction),
@@ -218,7 +218,7 @@ impl Config {
                  campaign at the same moment",
             );
         }
-        // Under a host, as in dqlite, writers give up before an idle transaction is ended.
+        // In libdqlite, as in dqlite, writers give up before an idle transaction is ended.
         if t.idle_writer >= t.busy && self.hosted.is_none() {
             return wrong(
                 "timeouts.idle_writer: it must be less than timeouts.busy, else one idle writer \

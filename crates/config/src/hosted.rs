@@ -1,7 +1,8 @@
-//! The settings of a node in libdqlite. They are those of its host, with the environment on top.
+//! The settings of a node in libdqlite. They are those of its host program, with the environment on
+//! top.
 //!
-//! *Invariant*: no variable changes what the host decides: the node's directory, id and addresses,
-//! its cluster, and who may connect.
+//! *Invariant*: no variable changes what the host program decides: the node's directory, id and
+//! addresses, its cluster, and who may connect.
 
 use toml::Table;
 
@@ -42,7 +43,8 @@ impl Config {
         let given: Vec<String> = values.iter().map(|value| value.key.clone()).collect();
         let is_given = |key: &str| given.iter().any(|given| given == key);
 
-        // TOML cannot hold every path or failure domain of a host, so these stay out of the table.
+        // TOML cannot hold every path or failure domain of a host program, so these stay out of the
+        // table.
         let mut sections = Config {
             member: MemberSettings { failure_domain: 0, ..self.member.clone() },
             roles: self.roles.clone(),
@@ -52,7 +54,7 @@ impl Config {
             ..Config::default()
         };
         if is_given("timeouts.transaction") {
-            // The host's `idle_writer` is endless, and would outweigh the new limit.
+            // libdqlite's default `idle_writer` is endless, and would outweigh the new limit.
             sections.timeouts.idle_writer = std::time::Duration::ZERO;
         }
         let table = Table::try_from(sections).map_err(|error| ConfigError(error.to_string()))?;
@@ -66,7 +68,7 @@ impl Config {
             timeouts.idle_writer = self.timeouts.idle_writer.min(timeouts.transaction);
         }
         if !is_given("limits.connections_per_address") {
-            // The clients of a host all come from one address: its own.
+            // The clients of a host program all come from one address: its own.
             limits.connections_per_address = limits.connections;
         }
         *self = Config { member, roles, timeouts, limits, log, ..self.clone() };

@@ -1,6 +1,6 @@
 //! Merges the configuration file, the environment and the flags. Each source becomes a list of keys
 //! and values, and the lists are applied in order. Each value keeps the name of its file, variable
-//! or flag (`place`), so an error can say where the value came from.
+//! or flag (`origin`), so an error can say where the value came from.
 //!
 //! *Invariant*: a key that [`Config::default`] does not have is an error in every source. Only
 //! variables that resemble no setting are ignored.
@@ -63,7 +63,7 @@ impl Config {
     ) -> Result<Config, ConfigError> {
         let mut environment = Vec::from_iter(environment);
         let mut values = Vec::new();
-        // The user has not set the image's variable, so it is only a default.
+        // The user has not set the container image's variable, so it is only a default.
         let value_of = |wanted| environment.iter().find(|(name, _)| name == wanted);
         let in_container = value_of(IN_CONTAINER).and_then(|(_, value)| parse_bool(value));
         if in_container == Some(true) && value_of(DATA_DIR).is_some_and(|(_, dir)| dir == VOLUME) {
@@ -265,8 +265,8 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
             })
         })
         .unwrap_or_default();
-    // For a value from a file, `place` ends with the key. The message below names the key itself,
-    // so the key is removed from `place`.
+    // For a value from a file, `origin` ends with the key. The message below names the key itself,
+    // so the key is removed from `origin`.
     let place = place.strip_suffix(&format!(": {key}")).unwrap_or(place);
     Err(ConfigError(format!(
         "{place}: unknown key \"{key}\": the nearest known one is \"{nearest}\""

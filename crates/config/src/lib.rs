@@ -71,8 +71,8 @@ pub struct Config {
     /// if the node is the only voter. Only the flag `--accept-loss` sets this field.
     #[serde(skip)]
     pub accept_loss: bool,
-    /// True when `quire serve` runs in the image. Unless `listen` is set, the node then also
-    /// listens where published and forwarded ports arrive.
+    /// True when `quire serve` runs in the container image. Unless `listen` is set, the node then
+    /// also listens where published and forwarded ports arrive.
     #[doc(hidden)]
     #[serde(skip)]
     pub in_container: bool,
@@ -132,8 +132,8 @@ pub enum PeerTls {
     Demand,
 }
 
-/// The node runs in a *host*: a program that was written for dqlite. The host decides who may
-/// connect, what an address means, and who is a member.
+/// The node runs inside a *host program* that was written for libdqlite. That program decides who
+/// may connect, what an address means, and who is a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Hosted {
@@ -196,7 +196,8 @@ pub struct Schema {
     /// `wait` includes `when_behind`. Default `exit`.
     #[serde(deserialize_with = "text::word")]
     pub when_gate_fails: WhenBehind,
-    /// True if a node that waits for others first tries its updates on a private copy. Default true.
+    /// True if a node that waits for others first tries its updates on a private copy. Default
+    /// true.
     pub rehearse: bool,
     /// True when the program around the node has given it the updates.
     #[doc(hidden)]
@@ -221,7 +222,7 @@ impl Schema {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WhenBehind {
-    /// The node votes, lets no clients in, and checks again when the members' levels change.
+    /// The node votes, lets no clients in, and checks again when the members' schema levels change.
     Wait,
     /// The node stops, with exit code 1.
     Exit,
@@ -243,7 +244,7 @@ pub struct Timeouts {
     pub election_max: Duration,
     /// Time that a node listens for the calls of an existing cluster, before it founds one alone or
     /// leads alone from a copy. `none` means three times `election_max`, or no time for a node of
-    /// `Node::start_on` that has no host. Default none.
+    /// `Node::start_on` outside of libdqlite. Default none.
     #[serde(with = "text::optional_duration")]
     pub bootstrap: Option<Duration>,
     /// Longest wait of a writer for the write slot, before `database is locked`. Default 5 s.

@@ -16,8 +16,8 @@ pub const CONTROL_SOCKET: &str = "control.sock";
 /// node answers with one byte when it is connected.
 pub const TUNNEL: [u8; 8] = *b"QUIREVIA";
 
-/// Returns the data directory of the node whose control socket is in `dir`. In the image, that
-/// socket is a link if the node has another directory.
+/// Returns the data directory of the node whose control socket is in `dir`. In the container image,
+/// that socket is a link if the node has another directory.
 pub fn data_dir(dir: &Path) -> PathBuf {
     let target = dir.join(CONTROL_SOCKET).read_link().ok();
     target.and_then(|socket| Some(dir.join(socket.parent()?))).unwrap_or_else(|| dir.to_owned())

@@ -12,7 +12,8 @@ use quire_base::planted;
 
 const PREFIX: &str = "QUIRE_";
 
-/// The image sets this variable. See [`Config::in_container`](crate::Config::in_container).
+/// The container image sets this variable. See
+/// [`Config::in_container`](crate::Config::in_container).
 pub const IN_CONTAINER: &str = "QUIRE_IN_CONTAINER";
 
 /// The image sets this variable to [`VOLUME`].

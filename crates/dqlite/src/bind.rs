@@ -1,4 +1,4 @@
-//! The socket at which a node listens. The host binds it before any runtime exists.
+//! The socket at which a node listens. The host program binds it before any runtime exists.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};

@@ -1,4 +1,4 @@
-//! Connections to other members, through the host's function.
+//! Connections to other members, through the host program's connect function.
 //!
 //! That function blocks, and go-dqlite runs only one call at a time, for up to 5 s. An election
 //! cannot wait that long. So members that worked come first, a member that took long to fail must
@@ -26,18 +26,18 @@ use quire::internal::raft::connection::{NodeDial, prepare_tcp};
 
 use crate::bind::with_port;
 
-/// The host's function.
+/// The function from `dqlite_node_set_connect_func`.
 pub(crate) type Connect = Arc<dyn Fn(&CStr) -> Option<OwnedFd> + Send + Sync>;
 
 /// After a failed call, its address waits this many times as long as the call took.
 const BACKOFF: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_secs(15);
 
-/// Delay of the first call to an address, which may hang. A new leader asks for all members at once,
-/// and must reach those that have voted for it before their election timeout.
+/// Delay of the first call to an address, which may hang. A new leader asks for all members at
+/// once, and must reach those that have voted for it before their election timeout.
 const FIRST_CALL_DELAY: Duration = Duration::from_millis(100);
 
-/// Age up to which a late socket is used. The other member soon closes a silent one.
+/// Age up to which a late socket is used. The other member soon closes an idle one.
 const LATE_MAX: Duration = Duration::from_secs(3);
 
 /// Above this number, addresses without a waiting attempt are forgotten.
@@ -64,7 +64,7 @@ struct Queue {
 pub(crate) struct Connector {
     /// The node's address, and where it listens.
     own: (String, String),
-    /// `None` if the host has no function.
+    /// `None` if the program has set no connect function.
     queue: Option<Arc<Queue>>,
 }
 
@@ -98,7 +98,7 @@ impl Dial for Connector {
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async move {
             match &self.queue {
-                // A host need not know the way to itself: a lone LXD has the address `1`.
+                // The program may be unable to dial itself: a single-node LXD has the address `1`.
                 _ if address == self.own.0 => NodeDial.dial(&with_port(&self.own.1)).await,
                 None => NodeDial.dial(&with_port(address)).await,
                 // The function gives no reason. A refusal lets an election begin at once.
@@ -199,7 +199,7 @@ mod tests {
 
     use super::*;
 
-    /// A host that names each address, and then waits to be told if the call succeeds.
+    /// A connect function that names each address, and then waits to be told if the call succeeds.
     fn host() -> (Arc<Queue>, Receiver<String>, Sender<bool>, Calls) {
         let ((called, calls), (answer, answers)) = (channel(), channel());
         let answers = Mutex::new(answers);

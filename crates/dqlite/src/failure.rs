@@ -1,10 +1,10 @@
-//! Why a function fails. The host gets a code for the kind, and can ask for the text.
+//! Why a function fails. The host program gets a code for the kind, and can ask for the text.
 
 use quire::node::NodeError;
 
 pub(crate) enum Failure {
     Error(String),
-    /// The host has broken a rule of the interface.
+    /// The program has broken a rule of the interface.
     Misuse(String),
 }
 

@@ -157,7 +157,8 @@ unsafe extern "C" fn dqlite_node_set_connect_func(
         let connect = connect.ok_or(Failure::misuse("the function is NULL"))?;
         handle.set_connect(Arc::new(move |to| {
             let (argument, mut fd) = (ptr::with_exposed_provenance_mut(argument), -1);
-            // SAFETY: the host lets any thread call its function. With 0, it gives a socket away.
+            // SAFETY: the host program lets any thread call its function. With 0, it gives a socket
+            // away.
             unsafe {
                 let has_socket = connect(argument, to.as_ptr(), &raw mut fd) == 0 && fd >= 0;
                 has_socket.then(|| OwnedFd::from_raw_fd(fd))

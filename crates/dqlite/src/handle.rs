@@ -1,4 +1,4 @@
-//! A node as its host sees it: settings first, and then a start and a stop.
+//! A node as its host program sees it: settings first, and then a start and a stop.
 
 use std::ffi::{CStr, CString, OsString};
 use std::path::{Path, PathBuf};
@@ -125,10 +125,11 @@ impl Handle {
         Ok(self.dir.last_entry()?.map_or((0, 0), |last| (last.index, last.term)))
     }
 
-    /// Returns the host's settings with the `QUIRE_` variables on top, and starts logging by them.
+    /// Returns the program's settings with the `QUIRE_` variables on top, and starts logging by
+    /// them.
     fn read_environment(&mut self) -> Result<Config, Failure> {
         let mut config = self.settings()?.clone();
-        // A host's other variables need not be UTF-8.
+        // The program's other variables need not be UTF-8.
         let text = |text: OsString| text.to_string_lossy().into_owned();
         let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
         let applied = config.apply_hosted_environment(environment);

@@ -1,4 +1,4 @@
-//! `libdqlite.so.0`: a hosted node behind dqlite's C interface.
+//! `libdqlite.so.0`: a node inside a *host program*, such as LXD, behind dqlite's C interface.
 //! `include/dqlite.h` describes each function, and docs/libdqlite.md the whole.
 //!
 //! *Invariant*: no panic leaves a function. Loading the library starts no thread, and it sets no

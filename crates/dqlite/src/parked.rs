@@ -4,7 +4,8 @@
 //! refused. dqlite's members call again after a second, when most programs have ended. Ours call at
 //! once.
 //!
-//! *Invariant*: only a name like those that Linux chooses is kept. Another process may want any other.
+//! *Invariant*: only a name like those that Linux chooses is kept. Another process may want any
+//! other.
 
 use std::collections::VecDeque;
 use std::os::unix::net::UnixListener;

@@ -1,5 +1,5 @@
-//! The thread that starts a node, watches it, and stops it. The host's threads only wait for it, so
-//! they need no runtime, and keep their signal masks.
+//! The thread that starts a node, watches it, and stops it. The host program's threads only wait
+//! for it, so they need no runtime, and keep their signal masks.
 
 use std::sync::{Arc, mpsc};
 use std::thread::{Builder, JoinHandle};
@@ -42,7 +42,7 @@ impl Running {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let parked = ParkedListener::of(&bound, &bind_address);
             let own = (config.address.clone(), bind_address);
-            // A host's function gets each address as the host has written it.
+            // The program's connect function gets each address as the host has written it.
             let lookup = connect.is_none().then(|| Arc::new(SystemLookup) as Arc<dyn Lookup>);
             let (connector, _calls) = Connector::start(own, connect).map_err(text)?;
             runtime.map_err(text)?.block_on(async {
@@ -78,7 +78,8 @@ impl Running {
     }
 }
 
-/// Stops the node when the host asks, or after a fatal error. Clients then look for another member.
+/// Stops the node when the program asks, or after a fatal error. Clients then look for another
+/// member.
 async fn watch(node: Node, mut handovers: orders::Receiver<Done>) -> Result<(), String> {
     let ended = loop {
         tokio::select! {

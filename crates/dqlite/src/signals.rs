@@ -1,4 +1,4 @@
-//! Keeps the host's signals away from the node's threads.
+//! Keeps the host program's signals away from the node's threads.
 #![allow(unsafe_code)]
 
 use std::ptr;

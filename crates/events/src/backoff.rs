@@ -93,7 +93,7 @@ impl Pacer {
         pause
     }
 
-    /// Notes a success. The next attempt has no pause.
+    /// Records a success. The next attempt has no pause.
     pub fn reset(&mut self) {
         self.attempts = 0;
     }

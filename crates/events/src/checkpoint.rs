@@ -100,7 +100,8 @@ impl Checkpoint {
             .and(limits::check_size("the checkpoint's state", state_bytes, PAYLOAD_BYTES_MAX))
             .map_err(DbError::Refused)?;
         let mut statements = Vec::from_iter((from == 0).then(|| self.create(dialect)));
-        // A save over HTTP keeps the mark of its position in `failed`.
+        // A save over HTTP stores its whole `Position`, with the hash of the event, in `failed`.
+        // That text is outdated once the number changes.
         let unmark = if from == to.position { "" } else { ", failed = NULL" };
         let update = format!(
             "UPDATE ev_checkpoint SET position = ?4, state = ?5{unmark} \

@@ -1,7 +1,8 @@
 //! Writes that wait at the same time share one commit. A write that comes alone does not wait.
 //!
 //! *Invariant*: each write is still kept whole or not at all, and gets its own result. If the
-//! database refuses a group, each of its writes runs alone. So no write fails because of another.
+//! database refuses a group, each of its writes gets its own transaction. So no write fails because
+//! of another.
 
 use std::iter::zip;
 

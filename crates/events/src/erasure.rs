@@ -34,7 +34,8 @@ const NONCE_BYTES: usize = 12;
 const SUBJECTS_MAX: usize = 1000;
 const _: () = assert!(2 * SUBJECTS_MAX <= limits::BATCH_STATEMENTS_MAX);
 
-/// The stored key of an erased subject. It has a key's size, so that it overwrites the key in place.
+/// The stored key of an erased subject. It has a key's size, so that it overwrites the key in
+/// place.
 const ERASED: [u8; 32] = [0; 32];
 
 /// Reason why a payload was not sealed or opened.

@@ -167,7 +167,7 @@ struct Held {
     ttl: Duration,
     clock: Arc<dyn Clock>,
     renewed: Mutex<Renewed>,
-    /// Set if only another owner ends the lease.
+    /// If set, failed renewals do not end the lease. Only a takeover by another owner does.
     is_patient: AtomicBool,
     /// The first reason of the loss. It never changes afterwards.
     loss: watch::Sender<Option<Loss>>,
@@ -215,7 +215,8 @@ impl Lease {
         &self.held.fence
     }
 
-    /// Returns the reason if the lease is lost. It is up to date right after a pause of the process.
+    /// Returns the reason if the lease is lost. It is up to date right after a pause of the
+    /// process.
     pub fn loss(&self) -> Option<Loss> {
         self.held.loss()
     }
@@ -227,7 +228,7 @@ impl Lease {
         self.loss().unwrap_or(Loss::Expired)
     }
 
-    /// Notes that a write was refused at the fence. Returns the reason of the loss.
+    /// Records that a write was refused at the fence. Returns the reason of the loss.
     pub fn note_fenced(&self) -> Loss {
         self.held.lose(Loss::Expired)
     }
@@ -344,7 +345,7 @@ impl Held {
         self.loss.borrow().clone()
     }
 
-    /// Notes the loss. Returns its first reason.
+    /// Records the loss. Returns its first reason.
     fn lose(&self, mut why: Loss) -> Loss {
         self.loss.send_if_modified(|loss| {
             let is_first = loss.is_none();

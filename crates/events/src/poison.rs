@@ -126,7 +126,7 @@ impl Poisons {
         vec![self.delete(poison), insert]
     }
 
-    /// Returns the statement that notes another failure of a parked event.
+    /// Returns the statement that records another failure of a parked event.
     pub(crate) fn park_again(&self, poison: &Poison, error: &dyn Error) -> Statement {
         let sql = "UPDATE ev_checkpoint SET locked = 0, scanned_to = scanned_to + 1, failed = ?3 \
                    WHERE name = ?1 AND part = ?2";

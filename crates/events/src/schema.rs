@@ -1,8 +1,8 @@
 //! The crate's tables. Their names begin with `ev_`. An application with Quire's schema gate adds
 //! `module()` to its updates. Any other application calls [`create_schema`] at its start.
 //!
-//! Updates are numbered, and only add. The last statement of each notes its number in `ev_schema`,
-//! with the oldest version of the crate's schema that can still use the tables.
+//! Updates are numbered, and only add. The last statement of each records its number in
+//! `ev_schema`, with the oldest version of the crate's schema that can still use the tables.
 //!
 //! A released update never changes, because a database that has its number does not run it again.
 //!
@@ -142,8 +142,8 @@ pub(crate) async fn has_table(db: &dyn Database, name: &str) -> Result<bool, DbE
     Ok(db.read_one(Statement::new(exists).bind(name)).await?.is_some())
 }
 
-/// Drops all tables of this crate, with their data. Does nothing if they are missing. Drop the tables
-/// and views of event streams first.
+/// Drops all tables of this crate, with their data. Does nothing if they are missing. Drop the
+/// tables and views of event streams first.
 pub async fn drop_schema(db: &dyn Database) -> Result<(), DbError> {
     let drop = |table| Statement::new(format!("DROP TABLE IF EXISTS {table}"));
     let mut statements = Vec::from(TABLES.map(drop));

@@ -1,6 +1,7 @@
-//! `quire import-dqlite`: puts the databases of dqlite's newest directory into a new hosted node.
+//! `quire import-dqlite`: puts the databases of dqlite's newest directory into a new directory for
+//! Quire's libdqlite.
 //!
-//! *Invariant*: the sources are only read. Each refusal names a way on.
+//! *Invariant*: the sources are only read. Each refusal says what the user can do.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -48,7 +49,7 @@ pub(crate) struct ImportArgs {
     leave_out: Vec<String>,
 }
 
-/// A database on its way in.
+/// An extracted database, and the name that it gets in Quire.
 struct Arriving {
     file: Extracted,
     name: DatabaseName,
@@ -156,7 +157,7 @@ fn rebuild_indexes(file: Extracted, check: bool) -> Result<Extracted> {
     Extracted::measure(file.name, file.path, file.page_size)
 }
 
-/// Runs a lone node without a socket, and gives it the databases.
+/// Runs a single node without a socket, and gives it the databases.
 async fn fill(
     dir: &HostDir,
     member: &MemberInfo,

@@ -21,7 +21,7 @@ pub(super) const OTHER_MEMBERS: &str = "If this directory is damaged, leave it o
 pub(super) struct Log {
     pub dir: PathBuf,
     last: LogId,
-    /// The last entry after a waiting recovery. Other members may have carried out theirs already.
+    /// The last entry after a pending recovery. Other members may have carried out theirs already.
     rank: LogId,
     pub members: Vec<MemberInfo>,
     /// dqlite's clusters have no id.
@@ -67,7 +67,7 @@ impl Log {
         }
         match self.members.len() {
             0 => return false,
-            // A lone member leads, so only a later copy of its own directory can be ahead of it.
+            // A single node leads, so only a later copy of its own directory can be ahead of it.
             1 => return self.members != newest.members,
             _ => {}
         }

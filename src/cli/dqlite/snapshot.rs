@@ -1,5 +1,5 @@
-//! dqlite's snapshots. `snapshot-TERM-INDEX-TIME` has each database with its write-ahead log, and may
-//! be one frame of LZ4. The same name with `.meta` has the members.
+//! dqlite's snapshots. `snapshot-TERM-INDEX-TIME` has each database with its write-ahead log, and
+//! may be one frame of LZ4. The same name with `.meta` has the members.
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read, Write};

@@ -66,14 +66,16 @@ impl Source {
         Ok(())
     }
 
-    /// Reads and checks all but the snapshot's databases.
+    /// Reads and checks everything except the snapshot's databases.
     pub(super) fn open(dir: &Path, may_be_torn: bool) -> Result<Source> {
         let shown = |name: &str| dir.join(name).display().to_string();
         let names = fs::read_dir(dir).and_then(|all| {
             all.map(|it| Ok(it?.file_name().to_string_lossy().into_owned())).collect()
         });
         let names: Vec<String> = names.with_context(|| dir.display().to_string())?;
-        // A crash can leave one of a snapshot's two files. The entries before it are still there then.
+
+        // A crash can leave one of a snapshot's two files. The entries before it are still there
+        // then.
         let (whole, halves): (Vec<_>, Vec<_>) = [("", ".meta"), (".meta", "")]
             .into_iter()
             .flat_map(|(suffix, other)| {
@@ -89,7 +91,8 @@ impl Source {
             last = (term, index);
             snapshot = Some((meta.trim_end_matches(".meta").to_owned(), index));
         }
-        // Names the half of a snapshot that the log does not replace.
+
+        // Names the missing file of a snapshot that goes beyond the entry `after`.
         let missing = |after: u64| {
             let (_, name) = halves.iter().filter(|([_, index, _], _)| *index > after).max()?;
             Some(format!("{} is missing", shown(name)))

@@ -40,7 +40,7 @@ impl Target<'_> {
         Ok(Target { path, building })
     }
 
-    /// Returns the place of the directory while it is incomplete.
+    /// Returns the path of the directory while it is incomplete.
     pub(super) fn path(&self) -> &Path {
         self.building.path()
     }

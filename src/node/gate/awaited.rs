@@ -1,7 +1,7 @@
 //! What a waiting gate learns about the members that it waits for.
 //!
-//! A failed update changes nothing in the database, not even its node's level. So that node tells the
-//! others, which would otherwise say that it lacks the update.
+//! A failed update changes nothing in the database, not even its node's schema level. So that node
+//! tells the others, which would otherwise say that it lacks the update.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const ASK_EVERY: Duration = Duration::from_secs(1);
 const ERROR_BYTES_MAX: usize = 2000;
 
 impl Notice {
-    /// Keeps what is known about those of `rows` that were awaited before.
+    /// Sets the nodes that the gate waits for. Keeps what is known of those that it awaited before.
     pub(super) fn await_rows(&mut self, rows: Vec<NodeRow>) {
         let awaited = |NodeRow { id, name, address, .. }| {
             let member = (name == name_of_member(id)).then_some(id);
@@ -42,7 +42,7 @@ impl NodeGate {
                     for awaited in notice.awaited.iter_mut().filter(|it| it.member == Some(id)) {
                         awaited.is_silent = said.is_none();
                     }
-                    // It runs its old build again.
+                    // A member that accepts clients runs its old build again.
                     if said.is_some_and(|said| said.lets_in) {
                         notice.failed_elsewhere.remove(&id);
                     }

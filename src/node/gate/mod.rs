@@ -2,8 +2,8 @@
 //! this node's build can use.
 //!
 //! [`quire_schema`] implements the gate, and this module runs it on a node. The *table of nodes*
-//! (`quire_nodes`) has a row for each node, with its level and its *heartbeat*: the time when the
-//! node was last seen.
+//! (`quire_nodes`) has a row for each node, with its schema level and its *heartbeat*: the time
+//! when the node was last seen.
 //!
 //! | file | content |
 //! |---|---|
@@ -11,13 +11,14 @@
 //! | `notice` | what the node says about its closed gate |
 //! | `rehearsal` | while it waits, the node tries its updates on a private copy |
 //! | `awaited` | the members that it waits for |
-//! | `rows` | the leader's care of the table of nodes |
+//! | `rows` | the leader writes heartbeats, and corrects the table of nodes |
 //!
 //! The gate uses that table through a database client. A member with a closed gate refuses ordinary
 //! clients, so the gate's client connects as a peer, on `Channel::Client`.
 //!
 //! *Invariant*: a node never opens the gate's database for a client before the gate is open. Only
-//! the gate's first verdict can end the node, so no other node's build costs the cluster a vote.
+//! the gate's first check can end the node. So a later upgrade of other nodes never stops this one,
+//! which would cost the cluster a vote.
 
 mod awaited;
 mod notice;
@@ -87,8 +88,8 @@ pub(crate) struct NodeGate {
     notice: Mutex<Notice>,
     state: watch::Sender<Gate>,
     failures: watch::Sender<BTreeMap<NodeId, String>>,
-    /// Wakes the waiting gate, so that it checks the levels again. `follow` and `note_upgraded`
-    /// send this signal.
+    /// Wakes the waiting gate, so that it checks the schema levels again. `follow` and
+    /// `note_upgraded` send this signal.
     signal: Arc<Signal>,
     /// True once the node has served, or has stayed up behind its closed gate.
     has_started: AtomicBool,
@@ -153,7 +154,8 @@ impl NodeGate {
         Ok(Arc::new(gate))
     }
 
-    /// Changes the notice, and passes it on. Refuses clients, unless it says that the gate is open.
+    /// Changes the notice, and passes it on to the member and to all watchers. The member refuses
+    /// clients unless the notice says that the gate is open.
     fn announce(&self, change: impl FnOnce(&mut Notice)) {
         let mut notice = self.notice.lock();
         change(&mut notice);
@@ -197,7 +199,8 @@ impl NodeGate {
         self.state.subscribe()
     }
 
-    /// Waits until the settings say that the node should stop because of its gate, and returns the reason.
+    /// Waits until the gate fails in a way for which the settings stop the node. Returns the
+    /// reason.
     pub(crate) async fn wait_failed(&self) -> String {
         let mut failed = self.failed.subscribe();
         let why = failed.wait_for(Option::is_some).await.map(|why| why.clone());
@@ -239,12 +242,12 @@ impl NodeGate {
         self.member.catalog().by_name(&DatabaseName::new(&self.database).ok()?)
     }
 
-    /// Creates the database if it is missing, and notes its id before the gate reads it. Otherwise
-    /// a replacement right after its creation would pass for the database that the gate has judged.
+    /// Creates the database if it is missing, and records its id in `checked_id` before the gate
+    /// reads it. Otherwise a restore right after its creation would go unnoticed.
     async fn note_database(&self, judged: &OnceLock<DatabaseId>) {
         const ANY: &str = "SELECT 1";
         if self.store().is_none() {
-            // After an error, the gate's own requests fail too, or `wait_replaced` notes the id.
+            // After an error, the gate's own requests fail too, or `wait_replaced` records the id.
             let _ = self.client.database(&self.database).timeout(LOOK_MAX).query(ANY, ()).await;
             self.read_here::<i64>(ReadLevel::Linearizable, ANY).await;
         }
@@ -253,7 +256,7 @@ impl NodeGate {
         }
     }
 
-    /// Waits until the database has another id than `judged`.
+    /// Waits until the database has another id than `checked_id`.
     async fn wait_replaced(&self, judged: &OnceLock<DatabaseId>) {
         loop {
             if self.store().is_some_and(|store| *judged.get_or_init(|| store.id()) != store.id()) {
@@ -445,7 +448,8 @@ impl NodeGate {
         }
     }
 
-    /// Wakes the gate whenever something changes that it decides by. Heartbeats do not count.
+    /// Wakes the gate when the nodes' schema levels, the schema version or the publications change.
+    /// Heartbeats do not count.
     async fn follow(&self) -> Infallible {
         const PUBLISHED: &str = "SELECT node_id, database_id FROM quire_publications ORDER BY 1";
         let mut last = None;

@@ -1,7 +1,7 @@
 //! What a node says about its closed gate: to clients, to probes, and to the program around it.
 //!
-//! *Invariant*: this module does no I/O. The rollout's probe passes only while the gate waits for
-//! others, and no rehearsal is due, running or failed.
+//! *Invariant*: this module does no I/O. The readiness probe for rollouts (`/readyz?rollout`)
+//! passes only while the gate waits for others, and no rehearsal is due, running or failed.
 
 use std::collections::BTreeMap;
 

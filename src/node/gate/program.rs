@@ -38,7 +38,7 @@ impl Program {
         for file in dir.iter().flat_map(|dir| stray_extensions(dir)) {
             tracing::warn!(file, "this file is not read: API extensions are in `{EXTENSIONS}`");
         }
-        // A container engine mounts an empty directory in the place of a mistyped one.
+        // A container engine mounts an empty directory if the path is mistyped.
         if module.is_empty() && extensions.count() == 0 {
             tracing::warn!("{source} has no updates, so the gate makes no tables: check the path");
         }

@@ -1,5 +1,6 @@
-//! A node that waits for others runs its updates on a [private copy](PrivateCopy) of its replica. So
-//! an update that fails on the data stops a rollout at its first node, while the old nodes serve.
+//! A node that waits for others runs its updates on a [private copy](PrivateCopy) of its replica.
+//! So an update that fails on the data stops a rollout at its first node, while the old nodes
+//! serve.
 //!
 //! *Invariant*: a rehearsal lasts only while the gate waits. It takes at most a quarter of the free
 //! space, and gives up when half of that space is gone, whoever has taken it.

@@ -47,7 +47,7 @@ impl NodeGate {
         }
     }
 
-    /// Writes in the background, because no heartbeat is worth a client's transaction.
+    /// Writes in the background, so that a heartbeat never ends a client's transaction.
     async fn write_heartbeats(&self, ids: &[i64]) {
         let now = self.member.env().clock.unix().as_secs();
         let ids = ids.iter().map(i64::to_string).collect::<Vec<_>>().join(", ");

@@ -1,4 +1,4 @@
-//! Lets an emptied member of a hosted cluster catch up.
+//! Lets a member in libdqlite catch up after its directory was emptied.
 //!
 //! A member that has lost its data takes no entries until it has asked the leader to remove its
 //! vote. Under `quire serve` it has addresses from `--join` or `--cluster`. A hosted node has none,

@@ -1,13 +1,13 @@
-//! Keeps the first member of a hosted cluster from founding a second one.
+//! Keeps the first member of a libdqlite cluster from founding a second one.
 //!
-//! A host gives its first member the same id at every start, and that id means "found a cluster".
-//! So an emptied first member looks like a new one. Three things tell them apart:
+//! A host program gives its first member the same id at every start, and that id means "found a
+//! cluster". So an emptied first member looks like a new one. Three things tell them apart:
 //!
-//! 1. The host's directory shows that the node was a member (`HostDir::start`).
+//! 1. The program's directory shows that the node was a member (`HostDir::start`).
 //! 2. Its cluster calls it while it listens ([`Founder`], [`keep_calling`]).
 //! 3. Its cluster calls it later. The node has founded a cluster by then, and stops
 //!    (`recovery::losses`). The other members call it before their own start
-//!    returns ([`call`]), so that their hosts do not find it first.
+//!    returns ([`call`]), so that their programs do not find it first.
 //!
 //! *Invariant*: no client gets an answer before the node has decided.
 
@@ -62,7 +62,8 @@ pub(crate) async fn prepare(member: &Member, is_copy: bool, listen: Duration) ->
     must_listen
 }
 
-/// The task of a node that would lead alone: a new founder, or a lone member on a copy.
+/// The task of a node that would lead alone: a new founder, or a single node that has started from
+/// a copy.
 pub(crate) struct Founder {
     pub member: Arc<Member>,
     pub hooks: Arc<Hooks>,
@@ -139,8 +140,9 @@ pub(crate) async fn call(member: &Member) {
     }
 }
 
-/// The task of each member. The leader calls the first member anyway. But a host dials one address
-/// at a time, so the leader's call can wait for seconds behind a machine that is switched off.
+/// The task of each member. The leader calls the first member anyway. But a host program dials one
+/// address at a time, so the leader's call can wait for seconds behind a machine that is switched
+/// off.
 pub(crate) async fn keep_calling(member: Arc<Member>) {
     loop {
         sleep(CALL_PAUSE).await;
@@ -148,8 +150,8 @@ pub(crate) async fn keep_calling(member: Arc<Member>) {
     }
 }
 
-/// Lets a node that still listens decide, before it stops. A host may stop a new node that no client
-/// has used, and then recover its directory.
+/// Lets a node that still listens decide, before it stops. A host program may stop a new node that
+/// no client has used, and then recover its directory.
 pub(crate) async fn finish_listening(member: &Member) {
     let listening = member.network().identity().other_clusters().listening();
     tokio::select! {

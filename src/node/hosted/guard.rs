@@ -1,5 +1,6 @@
-//! The file `metadata1` in a host's directory. dqlite reads it first, and fails unless it begins
-//! with its format's number. So dqlite does not start empty beside Quire's data.
+//! The file `metadata1` in the directory of libdqlite's host program. dqlite reads it first, and
+//! fails unless it begins with its format's number. So dqlite does not start empty beside Quire's
+//! data.
 //!
 //! *Invariant*: a founder writes the file only when it belongs to a cluster. So the file also tells
 //! an emptied member from a new one.

@@ -1,6 +1,6 @@
-//! Makes a loss of committed writes loud. The leader finds a member that holds entries which the
-//! cluster lacks ([`crate::raft::divergence`]). It records the loss ([`crate::member::losses`]), and
-//! tells that member to stop. Each member reports the record as a concern.
+//! Reports a loss of committed writes. The leader finds a member that holds entries which the
+//! cluster lacks ([`crate::raft::divergence`]). It records the loss ([`crate::member::losses`]),
+//! and tells that member to stop. Each member raises an alarm for that record.
 //!
 //! *Invariant*: a member is stopped only by a leader that a quorum has confirmed after it compared
 //! the logs. A stopped member does not start again, so its data stays as it is.
@@ -19,7 +19,7 @@ use quire_store::log::{Log, LogId};
 
 use crate::node::error::{NodeError, failed};
 
-/// File with the spans of the terms.
+/// File with the log's *spans*: the range of entries of each term.
 const TERMS: &str = "terms";
 
 /// Empty file that marks the directory of a stopped member.
@@ -37,7 +37,7 @@ const SECOND_CLUSTER: &str = "another cluster lists this node as its member, so 
     founded a second cluster, and the first one lacks its writes: stop the node, save them with \
     `quire salvage DIR`, and start it with an empty directory and --join instead of --bootstrap";
 
-/// Says what to do with the marked data directory of a hosted node.
+/// Says what to do with the marked data directory of a node in libdqlite.
 pub(crate) fn advice_for_host(data: &Path) -> String {
     let data = data.display();
     format!(
@@ -57,7 +57,7 @@ pub(crate) fn mark(disk: &dyn Disk) -> io::Result<()> {
     quire_disk::replace(disk, MARK, &[])
 }
 
-/// Removes the mark, when a recovery continues with this directory.
+/// Removes the file [`MARK`], when a recovery continues with this directory.
 pub(super) fn unmark(disk: &dyn Disk) -> io::Result<()> {
     quire_disk::discard(disk, MARK)
 }
@@ -100,7 +100,8 @@ impl LossWatch {
     pub(crate) async fn keep(self) {
         let (mut learned, mut read, mut recorded, mut said) = (None, None, Vec::new(), None);
         loop {
-            // A host would go on with this node, and so would the hosts of the other members.
+            // In libdqlite an alarm is not enough: the host programs of all members would go on
+            // using this node.
             if self.member.config().hosted.is_some() && losses::is_second_cluster(&self.member) {
                 return self.end_second_cluster().await;
             }
@@ -133,7 +134,7 @@ impl LossWatch {
         }
     }
 
-    /// Stops a hosted node for good. Its directory keeps the writes that it has acknowledged.
+    /// Stops a node in libdqlite for good. Its directory keeps the writes that it has acknowledged.
     async fn end_second_cluster(&self) {
         let disk = self.disk.clone();
         if let Some(Err(error)) = self.member.env().executor.blocking(move || mark(&*disk)).await {
@@ -153,7 +154,7 @@ impl LossWatch {
         }
     }
 
-    /// Records the loss, and then tells its holder to stop.
+    /// Records the loss, and then stops the member that holds the lost writes.
     async fn stop(&self, holder: NodeId, suspect: Suspect) -> Result<(), String> {
         let member = &self.member;
         member.confirm_by_quorum().await.map_err(|failure| failure.to_string())?;

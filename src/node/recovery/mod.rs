@@ -1,5 +1,5 @@
-//! Handles lost data and lost quorums. `offline`, `relist` and `salvage` work on the directory of a stopped
-//! node. The other modules run in the node.
+//! Handles lost data and lost quorums. `offline`, `reconfigure` and `salvage` work on the directory
+//! of a stopped node. The other modules run in the node.
 
 pub(super) mod ended;
 pub(super) mod losses;

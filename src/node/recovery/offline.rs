@@ -43,7 +43,7 @@ pub struct Offline {
     pub databases: BTreeMap<String, u64>,
 }
 
-/// A node whose recovery waits cannot start, and so cannot repair its log.
+/// With a pending recovery and a damaged log, a node cannot start, and so cannot repair that log.
 fn advice_on_damage(disk: &dyn Disk) -> &'static str {
     if matches!(super::relist::pending(disk), Ok(Some(_))) {
         "move this directory away, and put a copy of the newest member's in its place. A copy over \
@@ -148,8 +148,8 @@ impl Offline {
         Ok(kept)
     }
 
-    /// Makes the directory that of node `id` in `cluster`, and opens its log for the new membership.
-    /// Old members are told that their cluster has ended, unless they stay.
+    /// Makes the directory that of node `id` in `cluster`, and opens its log for the new
+    /// membership. Old members are told that their cluster has ended, unless they stay.
     pub(super) fn enter_cluster(
         self,
         cluster: u64,

@@ -1,9 +1,10 @@
-//! A recovery with a list of members, as dqlite has it. The operator gives the same list to each
-//! member, or to one and copies its directory. That only stores the list. At its next start each
-//! node appends the list to its own log, and the voters elect the newest log.
+//! A recovery with a list of members, as in dqlite's `dqlite_node_recover`. The operator gives the
+//! same list to each member, or to one and copies its directory. That only stores the list. At its
+//! next start each node appends the list to its own log, and the voters elect the newest log.
 //!
-//! *Invariant*: the appended entries of two nodes have the same log id only if their logs are equal,
-//! and keep the order of those logs. No voter takes part before all listed voters have answered.
+//! *Invariant*: the appended entries of two nodes have the same log id only if their logs are
+//! equal, and keep the order of those logs. No voter takes part before all listed voters have
+//! answered.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,8 +28,9 @@ const PATH: &str = "recovery";
 
 const FORMAT: u8 = 1;
 
-/// The list's entry has the term of the log's last entry plus this. So no leader has used that term.
-/// Later leaders begin half of this above it, and do not reach it in another log.
+/// The list's entry has the term of the log's last entry plus this. So no leader has used that
+/// term. The next election begins half of this above that term, so that no later leader uses the
+/// term of the list's entry in another node's log.
 const TERMS_SKIPPED: u64 = 2_000_000_000;
 
 /// Content of the file `recovery`.
@@ -100,6 +102,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
     let Some((Pending { cluster, term, membership }, members)) = pending(&**disk)? else {
         return Ok(());
     };
+
     // The directory may be a copy from another member, so its stored id says nothing.
     let is_own =
         |it: &&MemberInfo| config.id.map_or(it.address == config.address, |id| it.id == id);
@@ -111,6 +114,8 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
             names.join(", ")
         )));
     };
+
+    // An entry of this term is already there if an earlier start was interrupted.
     let stays = |id| members.iter().any(|it| it.id == id);
     let offline = Offline::look_at(disk.clone())?;
     let log = offline.enter_cluster(cluster, own.id, config.address.clone(), stays)?;
@@ -123,6 +128,7 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
         durable(|done| log.append(vec![entry], done))?;
     }
     log.stop();
+
     losses::unmark(&**disk).map_err(failed)?;
     // A node that starts from a copy waits for all voters.
     match members.iter().all(|it| it.id == own.id || !it.votes()) {
@@ -130,6 +136,8 @@ pub(crate) fn carry_out(disk: &Arc<dyn Disk>, config: &Config) -> Result<(), Nod
         false => stamp::mark_recovered(&**disk),
     }
     .map_err(failed)?;
+
+    // The file goes last, so that a start that is interrupted before repeats all steps.
     quire_disk::discard(&**disk, PATH).map_err(failed)
 }
 

@@ -1,7 +1,9 @@
-//! Keeps a node silent if it may have forgotten its promises ([`crate::raft::promises`]). Also
-//! keeps a file with the promises that this node remembers of other members.
+//! A node that may have forgotten votes or acknowledged entries is *recovering*: it neither votes
+//! nor acknowledges until a leader has removed its vote ([`crate::raft::promises`]). This module
+//! stores that state. It also stores the other voters' *high-water marks*: the term and the log
+//! length that each has acknowledged.
 //!
-//! *Invariant*: a node that has lost log entries is marked as silent in `node.toml` before it
+//! *Invariant*: a node that has lost log entries is marked as recovering in `node.toml` before it
 //! continues without them. The exception is `--accept-loss`.
 
 use std::collections::BTreeSet;
@@ -22,7 +24,7 @@ use crate::node::startup::identity::StoredIdentity;
 use crate::node::{NodeError, REJOIN_ADVICE, cannot_open};
 use quire_config::Config;
 
-/// File with the voters' promises that this node remembers.
+/// File with the voters' high-water marks that this node remembers.
 const PATH: &str = "promises";
 
 /// Reads the membership from the checkpoint record, or from a newer readable entry of the log.
@@ -42,8 +44,8 @@ fn votes_alone(voters: &[BTreeSet<NodeId>], stored: &StoredIdentity) -> bool {
     !voters.is_empty() && voters.iter().flatten().all(|id| *id == stored.id)
 }
 
-/// Ends the silence if the operator gave `--accept-loss` and this node is known to be the only
-/// voter. The node then continues without its lost log entries.
+/// Ends the recovering state if the operator gave `--accept-loss` and this node is known to be the
+/// only voter. The node then continues without its lost log entries.
 pub(crate) fn accept_loss(
     disk: &dyn Disk,
     stored: &mut StoredIdentity,
@@ -57,7 +59,8 @@ pub(crate) fn accept_loss(
     stored.store(disk).map_err(crate::node::failed("node.toml"))
 }
 
-/// Makes the node silent, because it has lost log entries or votes. `why` describes the loss.
+/// Marks the node as recovering, because it has lost log entries or votes. `why` describes the
+/// loss.
 ///
 /// Returns a configuration error instead in two cases. Either the node knows no other node that
 /// could remove its vote, or the node was the only voter and `--accept-loss` is set. The caller
@@ -96,7 +99,8 @@ pub(crate) fn fall_silent(
     stored.store(disk).map_err(crate::node::failed("node.toml"))
 }
 
-/// Reads the promises that this node remembered before this start. A damaged file is ignored.
+/// Reads the high-water marks that this node remembered before this start. A damaged file is
+/// ignored.
 pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
     if !disk.exists(PATH)? {
         return Ok(());
@@ -110,7 +114,7 @@ pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps the file of promises up to date until the node stops.
+/// Keeps the file of high-water marks up to date until the node stops.
 pub(crate) async fn remember(
     disk: Arc<dyn Disk>,
     identity: Arc<Identity>,
@@ -138,8 +142,8 @@ pub(crate) async fn remember(
     }
 }
 
-/// Removes the file of promises. Called when a recovery makes this node the only member of a new
-/// cluster.
+/// Removes the file of high-water marks. Called when a recovery makes this node the only member of
+/// a new cluster.
 pub(crate) fn forget_others(disk: &dyn Disk) -> io::Result<()> {
     quire_disk::discard(disk, PATH)
 }
@@ -176,7 +180,7 @@ mod tests {
         );
         // The node must not ask for `--join` if the operator has given it.
         assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
-        // `--accept-loss` does not end the silence of a node that does not know the voters.
+        // `--accept-loss` has no effect on a recovering node that does not know the voters.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };
         let mut stored =

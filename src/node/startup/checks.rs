@@ -59,7 +59,7 @@ pub(crate) async fn claim(
     }
 }
 
-/// Binds the address. An error that may pass is no error of the configuration, so a service manager
+/// Binds the address. A transient error is no error of the configuration, so a service manager
 /// starts the node again.
 async fn bind(config: &Config, names: &Names) -> Result<Listener, NodeError> {
     let key = if config.listen.is_some() { "listen" } else { "address" };

@@ -126,6 +126,7 @@ impl Founding {
         if list.is_empty() || own.standing == FoundingState::Belongs || has_begun {
             return Ok(());
         }
+
         let (id, network) = (self.member.id(), self.member.network());
         let others = list.iter().filter(|address| *address != here);
         // The question always has the state `Empty`. `Founds` would make the receiver write its
@@ -145,12 +146,16 @@ impl Founding {
         };
         let (answers, (obstacles, voices)): (Vec<_>, (Vec<_>, Vec<_>)) =
             join_all(others.map(ask)).await.into_iter().unzip();
+
+        // If a cluster exists, this node joins it instead.
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
         let has_cluster = reply().any(|reply| reply.standing == FoundingState::Belongs);
         self.member.note_founders(if has_cluster { Vec::new() } else { voices });
         if has_cluster {
             return Ok(());
         }
+
+        // A second cluster is ruled out only if all founders have answered with the same list.
         if let Some(other) = reply().find(|reply| reply.list != *list) {
             return Err(format!(
                 "{} has the cluster list {}, but this node has {}: start all nodes with the same \
@@ -177,6 +182,8 @@ impl Founding {
                  {id}: leave --id out, and start it with an empty directory"
             ));
         }
+
+        // Any founder continues a founding that has begun. Only the first one begins it.
         let founded = reply().map(|reply| reply.cluster).chain([own.cluster]).max().unwrap_or(0);
         if founded == 0 && list.first() != Some(here) {
             return Err(format!("{} founds the cluster", list[0]));

@@ -47,7 +47,7 @@ pub struct StoredIdentity {
     /// True when a leader has said that the node is a member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub joined: bool,
-    /// True while the node is silent, because it may have forgotten its promises.
+    /// True while the node may have forgotten votes or acknowledged entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub silent: bool,
     /// Number of log entries that the node must apply before it may campaign. Set while the node is
@@ -123,14 +123,14 @@ impl StoredIdentity {
         self
     }
 
-    /// Notes that a leader has let the node in. The leader had applied `entries` entries by then,
+    /// Records that a leader has let the node in. The leader had applied `entries` entries by then,
     /// so a larger `entries_needed` is lowered to that number.
     pub(crate) fn with_admission(self, entries: u64) -> StoredIdentity {
         let entries_needed = self.entries_needed.map(|known| known.min(entries));
         StoredIdentity { joined: true, founding: false, entries_needed, ..self }
     }
 
-    /// Notes that other members have entries that this node lacks.
+    /// Records that other members have entries that this node lacks.
     pub(crate) fn with_entries_needed(self) -> StoredIdentity {
         StoredIdentity { entries_needed: Some(ENTRIES_NEEDED_UNKNOWN), ..self }
     }

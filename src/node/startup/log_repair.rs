@@ -4,7 +4,8 @@
 //! The node waits without a time limit for peers that do not answer, because they may have the
 //! entries. If no peer can help, the node waits until a leader has removed its vote, and then
 //! starts with an empty log. While the node waits, it sends its readable entries to peers that ask.
-//! If only the log's end is lost, the node continues without the lost entries, as a silent member.
+//! If only the log's end is lost, the node continues without the lost entries, as a recovering
+//! member, which has no say until a leader has removed its vote.
 //!
 //! *Invariant*: this node gives no vote and no acknowledgement before [`open_log`] returns.
 //! Consensus does not run yet, and peers can only ask for log entries.
@@ -92,6 +93,8 @@ pub(crate) async fn open_log(
             }
             Err(error) => return Err(failed(error)),
         };
+
+        // Damage in the middle of the log: repair it from this directory, or with entries of peers.
         let place = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
         tracing::warn!(first_index, last_index, "{place}");
         let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
@@ -106,6 +109,7 @@ pub(crate) async fn open_log(
                 Err(format!("{place}, and the lost entries cannot be reconstructed"))
             }
         };
+
         let repaired = match repaired {
             Ok(repaired) => repaired,
             Err(why) => {

@@ -1,5 +1,5 @@
 //! Keeps a copy of a data directory from acting as its original. A copy has the original's id, its
-//! members and its destinations. At another address it would take that member's place, and delete
+//! members and its backup destinations. At another address it would replace that member, and delete
 //! the cluster's backups. Only the operator can tell such a copy from a member that has moved.
 //!
 //! *Invariant*: [`check_address`] sends nothing, and changes no data.
@@ -37,7 +37,8 @@ use crate::node::salvage;
 /// Empty file that marks a directory from its recovery until its next start.
 const RECOVERED: &str = "just-recovered";
 
-/// A copy calls its own address for this long, with this pause. It reads this many callers at a time.
+/// Limits of [`hear_own_call`]: its total time, the pause between its calls, and the connections
+/// that it reads at a time.
 const ARRIVAL_MAX: Duration = Duration::from_secs(5);
 const CALL_PAUSE: Duration = Duration::from_millis(500);
 const CALLERS_MAX: usize = 64;
@@ -61,7 +62,7 @@ pub(crate) fn check_address(
     let StoredIdentity { id, address: before, .. } = stored;
     let may_start = *before == config.address
         || config.moved_from.as_ref() == Some(before)
-        // A host decides itself what an address means.
+        // libdqlite's host program decides itself what an address means.
         || config.hosted.is_some()
         || stored.cluster.is_none()
         || disk.exists(RECOVERED).map_err(failed(RECOVERED))?
@@ -137,8 +138,8 @@ pub(crate) async fn check_no_twin(
     }
 }
 
-/// Fails for a copy whose address does not lead to it, as on a cloned machine. Its original may only
-/// be down for a moment.
+/// Fails for a copy whose address does not lead to it, as on a cloned machine. Its original may
+/// only be down for a moment.
 pub(crate) async fn check_copy_has_address(
     disk: &Arc<dyn Disk>,
     config: &Config,

@@ -3,8 +3,8 @@
 //! address.
 //!
 //! To find the leader, a node asks every address that it knows. Each question includes the node's
-//! own address, and every receiver notes that address. So members that restart at new addresses can
-//! find each other before there is a leader.
+//! own address, and every receiver records that address. So members that restart at new addresses
+//! can find each other before there is a leader.
 //!
 //! Here `node.toml` is the file in the data directory in which the node stores its identity. It is
 //! not the configuration file.
@@ -126,7 +126,7 @@ impl Registration {
     }
 
     /// A node that is new or has lost log entries must apply [`Hooks::entries_needed`] entries
-    /// before it may campaign. Waits until they are applied, and notes that in `node.toml`.
+    /// before it may campaign. Waits until they are applied, and records that in `node.toml`.
     async fn catch_up(&self) {
         while let Some(entries) = self.hooks.entries_needed() {
             let last = entries.saturating_sub(1);
@@ -231,9 +231,9 @@ impl Registration {
         match answer {
             JoinAnswer::Member { entries } => {
                 self.member.note_removed(false);
-                // A silent node may take part again only after the leader has removed its vote. The
-                // leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another `past`,
-                // the node became silent after it had asked, so it must ask again.
+                // A recovering node may take part again only after the leader has removed its vote.
+                // The leader does that if `past` is `Forgot`, `Fresh` or `Told`. With another
+                // `past`, the node began to recover after it had asked, so it must ask again.
                 let has_no_vote = matches!(past, Past::Forgot | Past::Fresh | Past::Told);
                 if self.member.network().promises().is_silent() && has_no_vote {
                     let noted = self.hooks.remember_silence(false).await;
@@ -262,8 +262,8 @@ impl Registration {
         }
     }
 
-    /// Handles the case that this node leads and is silent. If its membership has no other voter,
-    /// ends the node: a peer remembers a newer log, so this data directory is an old copy.
+    /// Handles the case that this node leads while it is recovering. If its membership has no other
+    /// voter, ends the node: a peer remembers a newer log, so this data directory is an old copy.
     /// Otherwise returns an error until another voter leads.
     fn stop_leading(&self) -> Result<(), String> {
         let members = self.member.leadership().members;

@@ -4,8 +4,8 @@
 //! restore that overwrites the file keeps the birth time of the newer file. So a node replaces the
 //! file whenever its log has changed.
 //!
-//! *Invariant*: only a node that is sure of its directory renews the file. So a copy stays a copy
-//! over restarts.
+//! *Invariant*: only a node that knows its directory to be current renews the file. So a copy stays
+//! a copy over restarts.
 
 use std::io;
 

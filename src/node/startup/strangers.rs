@@ -1,8 +1,8 @@
 //! At a member's start: looks for nodes of other clusters at the addresses of `cluster` and `join`.
 //!
-//! Any node can get the address of a member that is down, so a *stranger* proves nothing. It stops
-//! the start only if it has taken this cluster's place, or if the configuration is not this
-//! cluster's at all.
+//! Any node can get the address of a member that is down, so a node of another cluster proves
+//! nothing. It stops the start only if its cluster was recovered or restored from this one, or if
+//! the configuration is not this cluster's at all.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ use crate::node::offline::Offline;
 struct Answer {
     address: String,
     is_stranger: bool,
-    /// The identity that has asked. It has noted what a stranger said about this cluster.
+    /// The identity that has asked. It has recorded what a node of another cluster said about this
+    /// one.
     asker: Arc<Identity>,
 }
 

@@ -1,8 +1,10 @@
-//! Start from a data directory that may be an older copy: asks all voters how far they are
-//! ([`crate::raft::trust`]). Afterwards keeps the directory's stamp new ([`super::stamp`]).
+//! Start from an *unverified copy*: a data directory that may be older than what this node has
+//! acknowledged. The node asks all voters how far their logs are. Their answers give the *floor*:
+//! the most that it can have acknowledged ([`crate::raft::trust`]). Afterwards keeps the
+//! directory's stamp new ([`super::stamp`]).
 //!
-//! If a voter does not answer but a leader has a quorum, the node becomes silent instead. The
-//! leader then removes its vote. Without either, the node waits and says for whom.
+//! If a voter does not answer but a leader has a quorum, the node marks itself as recovering
+//! instead. The leader then removes its vote. Without either, the node waits and says for whom.
 //!
 //! *Invariant*: the stamp is renewed only after the log has durably reached the floor, or after the
 //! vote of this node was removed. A copy must also be settled ([`crate::node::descent`]).
@@ -51,7 +53,7 @@ const COPY: &str = "its data directory is a copy, and may lack acknowledged writ
 const RECOVERED: &str = "its cluster was recovered or imported";
 const ALWAYS: &str = "`member.wait_for_voters` is set";
 
-/// Decides at the start if the node is sure of its directory. Returns the reason if it is not.
+/// Decides at the start if the node must verify its directory, and returns the reason.
 pub(crate) fn examine(
     disk: &dyn Disk,
     config: &Config,
@@ -107,7 +109,7 @@ impl Verification {
     pub(crate) async fn keep(self, mut stopping: watch::Receiver<bool>) {
         let mut stamped = Some(Promise::of(&self.member.log().state()));
         if let Some(cause) = self.cause {
-            // Until then, other members may be unable to call a hosted node.
+            // Until then, other members may be unable to call a node in libdqlite.
             self.member.network().identity().other_clusters().listening().wait_for_client().await;
             if let Some(floor) = self.find_floor(cause).await {
                 self.reach(floor, cause).await;
@@ -156,7 +158,8 @@ impl Verification {
         while !trust.is_sure() {
             let own = self.member.progress().await?;
             self.add_addresses(&mut addresses, &own.members);
-            // A hosted node has no `--join`, and its copy may be older than all other members.
+            // A node in libdqlite has no `--join`, and its copy may be older than all other
+            // members.
             if addresses.len() < ADDRESSES_MAX {
                 addresses.extend(self.hooks.inviter());
             }
@@ -234,7 +237,7 @@ impl Verification {
         }
     }
 
-    /// Ends a silent node that knows no other node, because no leader can hear of it.
+    /// Ends a recovering node that knows no other node, because no leader can hear of it.
     fn end_if_alone(&self, addresses: &BTreeSet<String>) {
         if addresses.is_empty() {
             self.member.catalog().node_end().fail(
@@ -244,7 +247,7 @@ impl Verification {
         }
     }
 
-    /// Acts within the floor until the own log has reached it.
+    /// Votes and acknowledges as if the own log ended at the floor, until it really does.
     async fn reach(&self, floor: Floor, cause: &str) {
         let trust = self.promises().trust();
         let last = floor.last.map(|last| last.index);

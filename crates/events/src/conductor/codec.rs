@@ -87,7 +87,8 @@ impl Codec {
         self.decode_for(None, event)
     }
 
-    /// Decodes an event for a plug-in that names its types. An event of another type has no content.
+    /// Decodes an event for a plug-in that names its types. An event of another type has no
+    /// content.
     pub(super) fn decode_for(
         &self,
         types: Option<&[&str]>,

@@ -66,8 +66,8 @@ pub trait Reactor: Send + Sync {
     /// Until it returns, other reactors wait, and `tx` keeps any connection that it has used.
     async fn react(&self, event: &Message, tx: &mut TxReadOnly<'_>) -> Result<(), BoxError>;
 
-    /// Returns the names of the types that the reactor gets, or `None` for all. A reactor that names
-    /// its types also goes on while a stateful processor fails.
+    /// Returns the names of the types that the reactor gets, or `None` for all. A reactor that
+    /// names its types also goes on while a stateful processor fails.
     fn event_types(&self) -> Option<&[&str]> {
         None
     }

@@ -32,8 +32,8 @@ pub(crate) const PREFIX: &str = "reactor:";
 /// The application's side of a [`Consumer`].
 #[async_trait]
 pub trait Handler: Send + Sync {
-    /// Handles the next event. Statements in `effects` run later, with the commit of the checkpoint.
-    /// After an error or a crash, the handler gets events again.
+    /// Handles the next event. Statements in `effects` run later, with the commit of the
+    /// checkpoint. After an error or a crash, the handler gets events again.
     async fn handle(&self, event: &Event, effects: &mut Vec<Statement>) -> Result<(), BoxError>;
 }
 

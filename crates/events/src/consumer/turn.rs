@@ -51,7 +51,8 @@ struct Pending<'a> {
 }
 
 impl Turn<'_> {
-    /// Handles the events up to the number `last`. `looked` is the end of a page from before the lease.
+    /// Handles the events up to the number `last`. `looked` is the end of the page that was read
+    /// before the lease was taken.
     pub(super) async fn run(mut self, last: u64, looked: Position) -> Result<(), End> {
         let Consumer { feed, db, any_of, poisons, .. } = self.consumer;
         self.at = self.consumer.position().await?;

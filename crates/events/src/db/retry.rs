@@ -1,7 +1,7 @@
 //! The decision whether a failed call is tried again.
 //!
 //! *Invariant*: once an attempt may have been committed, only the database's answer about its id
-//! ends the doubt. Giving up before that is [`DbError::OutcomeUnknown`].
+//! settles the outcome. Giving up before that is [`DbError::OutcomeUnknown`].
 
 use std::time::Duration;
 

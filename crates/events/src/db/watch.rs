@@ -1,7 +1,7 @@
-//! Wake-ups after commits. A consumer first notes [`Watch::version`], then reads, and then waits
+//! Wake-ups after commits. A consumer first reads [`Watch::version`], then queries, and then waits
 //! with [`Watch::changed`].
 //!
-//! *Invariant*: a commit after that read raises the version. The version may also grow without
+//! *Invariant*: a commit after that query raises the version. The version may also grow without
 //! such a commit.
 
 use std::collections::BTreeMap;

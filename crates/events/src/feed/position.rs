@@ -1,4 +1,4 @@
-//! A place in a feed. After a restore, numbers are given out again, so a number is not enough.
+//! A position in a feed. After a restore, numbers are given out again, so a number is not enough.
 //!
 //! *Invariant*: the mark of an event never changes, because readers store it.
 
@@ -10,7 +10,8 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::clock::to_micros;
 use crate::log::{Error, Event};
 
-/// The number of an event, and a *mark* that identifies the event. As text: `42-9f3a61c07be2d415`.
+/// The number of an event, and a *mark*: a fingerprint of that event. As text:
+/// `42-9f3a61c07be2d415`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
     number: u64,

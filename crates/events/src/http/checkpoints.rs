@@ -1,5 +1,5 @@
-//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark, and
-//! `scanned_to` the id of the log that the last save has named.
+//! `/db/DB/checkpoints/NAME`. The column `failed` holds the saved position with its mark (the
+//! event's fingerprint), and `scanned_to` the id of the log that the last save has named.
 //!
 //! *Invariant*: the client's SQL is committed only together with a move of the checkpoint to a
 //! higher position. So that SQL takes effect once.
@@ -108,7 +108,7 @@ impl Place {
     }
 
     /// Fails if `position` is that of a dropped log. Its number shows that, even without a mark.
-    /// For position 0, which each log has, only the note of its save does.
+    /// For position 0, which each log has, only the log's id that was recorded with its save does.
     async fn check_not_dropped(
         &self,
         db: &Arc<dyn Database>,
@@ -145,7 +145,7 @@ impl Place {
         Ok(Some(dropped::former_name(row.take(0)?, &row.take::<String>(1)?)))
     }
 
-    /// Notes the log of a saved checkpoint, for its lag. Writes only if the log has changed.
+    /// Records the log of a saved checkpoint, for its lag. Writes only if the log has changed.
     ///
     /// This is no part of the save's batch, which must stay that of 0.15: during an upgrade, a
     /// repeat with the same key can reach a leader of the other release.
@@ -230,7 +230,7 @@ impl Save {
         let Save { place, from, to, state, fence, effects } = self;
         let feed = place.open(&db).await?;
         // A checkpoint may move back from a lost event, but not on into a new log. Staying in
-        // place counts as going on: an idle consumer does that, and it would note the new log.
+        // place counts as going on: an idle consumer does that, and it would record the new log.
         let goes_on = to.number() >= from.number();
         let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
         if !is_checked_by_mark && goes_on {
@@ -256,7 +256,7 @@ impl Save {
         let failed = match db.write(id, statements.into()).await {
             Ok(_) => {
                 let log_id = feed.map_or(0, |feed| feed.log().id());
-                // The save is committed, so it must not fail. The next one notes the log again.
+                // The save is committed, so it must not fail. The next one records the log again.
                 if let Err(error) = place.note_log(&*db, log_id, to).await {
                     tracing::debug!(%error, "the log of a checkpoint was not noted");
                 }

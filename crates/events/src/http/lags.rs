@@ -227,7 +227,8 @@ impl Stored {
             return Ok(Listed { status: Status::Dropped, ..known });
         };
 
-        // Only the mark proves that a consumer reads this log, and not its namesake elsewhere.
+        // Only the event's fingerprint proves that a consumer reads this log, and not its namesake
+        // elsewhere.
         let needs_proof = matches!(self.link, Link::Feed(_));
         match feed.head_after(self.position).await {
             Ok(_) if needs_proof && self.position.time_bits().is_none() => Ok(unknown),

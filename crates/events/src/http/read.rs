@@ -19,7 +19,8 @@ use crate::log::{self, Event, Filter, dropped};
 /// Events of a page without the option `limit`.
 const LIMIT: usize = 100;
 
-/// Names for the usual order of events. 0.15 ignored an option with one of them, and was right.
+/// Names for the usual order of events. Release 0.15 ignores the option `order`, which gives the
+/// right result for these.
 pub const OLDEST_FIRST: [&str; 7] =
     ["asc", "ascending", "forward", "forwards", "oldest", "position", "seq"];
 
@@ -85,8 +86,8 @@ impl Read {
         Ok((feed, after))
     }
 
-    /// For a reader at position 0, which each log has: returns the last dropped number, and fails if
-    /// it is above the one that the reader knows. Returns 0 for other readers.
+    /// For a reader at position 0, which each log has: returns the last dropped number, and fails
+    /// if it is above the one that the reader knows. Returns 0 for other readers.
     async fn check_dropped(&self, feed: &SqlFeed, after: Position) -> Result<u64, Refusal> {
         if self.kind != Kind::Log || after.number() > 0 {
             return Ok(0);

@@ -54,7 +54,7 @@ impl Refusal {
         Refusal { detail: Some(("head", head)), ..Refusal::new(410, REWOUND, why) }
     }
 
-    /// Notes which position was checked, if the refusal says that it is lost.
+    /// Records which position was checked, if the refusal says that it is lost.
     pub(super) fn at(mut self, kind: Kind, log: &str, position: Position) -> Refusal {
         if self.code == REWOUND {
             let log = log.to_owned();

@@ -4,8 +4,8 @@
 //! replaced. A reader whose position is on the trail has read the earlier events of that trail. It
 //! continues after the last of them that the present log has too.
 //!
-//! *Invariant*: a trail proves a position by marks alone. So it holds after any number of restores,
-//! of whatever file.
+//! *Invariant*: a trail proves a position by the events' marks (fingerprints) alone. So it holds
+//! after any number of restores, of whatever file.
 
 use std::fmt;
 use std::str::FromStr;

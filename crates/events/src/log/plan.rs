@@ -39,7 +39,8 @@ impl Plan {
         Plan::with_exact(appends, fence, &[])
     }
 
-    /// Like [`Plan::new`]. The events that are true in `exact` must have their sources' next versions.
+    /// Like [`Plan::new`]. The events that are true in `exact` must have their sources' next
+    /// versions.
     pub(super) fn with_exact(
         appends: Vec<Append<'_>>,
         fence: Option<&Fence>,

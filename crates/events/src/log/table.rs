@@ -209,8 +209,8 @@ impl LogTable {
     }
 
     /// Returns a query for the event `after`, the next `limit` matching ones, and the last one if
-    /// there is room. The columns are [`Event::COLUMNS`] and the head, which is NULL if the log's id
-    /// is outdated. The payload of the event `after` is NULL.
+    /// there is room. The columns are [`Event::COLUMNS`] and the head, which is NULL if the log's
+    /// id is outdated. The payload of the event `after` is NULL.
     pub(crate) fn select_after(
         &self,
         after: u64,

@@ -1,4 +1,5 @@
-//! The records of a data store. A revision counts the saves of a record: 0 means that it is missing.
+//! The records of a data store. A revision counts the saves of a record: 0 means that it is
+//! missing.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;

@@ -1,7 +1,7 @@
 //! What an operator does with projections and reactors. `quire projections` has the same commands.
 //!
-//! This module never runs a handler. It records a request and wakes the listeners. The application's
-//! projectors do the work, now or at their next run.
+//! This module never runs a handler. It records a request and wakes the listeners. The
+//! application's projectors do the work, now or at their next run.
 
 use super::error::Error;
 use super::instances::Instance;
@@ -140,7 +140,8 @@ pub async fn retry_event(db: &dyn Database, name: &str, position: u64) -> Result
     consumer.request(db, statements).await
 }
 
-/// Lets a projection or a reactor do without a stopped or parked event, in all later generations too.
+/// Lets a projection or a reactor do without a stopped or parked event, in all later generations
+/// too.
 pub async fn skip(db: &dyn Database, name: &str, position: u64, why: &str) -> Result<(), Error> {
     let consumer = Consumer::find(db, name).await?;
     let mut statements = Vec::new();

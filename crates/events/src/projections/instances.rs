@@ -4,10 +4,11 @@
 //! handles. So a projector *stands back* while another one handles all its types and more.
 //!
 //! Each projector has a row while it runs. As long as all rows have the same types, nobody writes
-//! to them, so an idle database stays idle. Beside another build, each projector counts up in its
-//! row, and removes a row of other types that has stopped counting.
+//! to them, so an idle database stays idle. Beside another build, each projector raises a heartbeat
+//! counter in its row, and removes a row of other types whose counter has stopped.
 //!
-//! *Invariant*: a wrong guess about who is alive loses nothing unseen: see `passed.rs`.
+//! *Invariant*: a wrong guess about who is alive may skip events, but `passed.rs` counts and
+//! reports each of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -22,7 +23,7 @@ use crate::checkpoint::{Checkpoint, IS_NAMED};
 use crate::db::{Database, DbError, Row, Statement};
 use crate::lease::LeaseOptions;
 
-/// Looks at the rows in one time to live.
+/// Times that a projector reads the rows within one time to live.
 const LOOKS_PER_TTL: u32 = 4;
 
 /// Rows with the same types above which a new projector removes them. Killed projectors leave
@@ -75,7 +76,7 @@ pub(super) struct Presence {
     stands_back: AtomicBool,
 }
 
-/// A count of another projector, and for how long this one has seen no other.
+/// The heartbeat counter of another projector, and for how long it has had that value.
 struct Silence {
     beats: u64,
     length: Duration,
@@ -98,7 +99,7 @@ impl Presence {
         }
     }
 
-    /// The result of the last look.
+    /// The result of the last [`Presence::look`].
     pub(super) fn stands_back(&self) -> bool {
         self.stands_back.load(Ordering::Relaxed)
     }
@@ -156,7 +157,8 @@ impl Presence {
             return Ok(());
         }
 
-        // A silence is counted in looks, not by the clock. So a wait for the database is none.
+        // The time without a heartbeat is counted in rounds, not by the clock. So this projector's
+        // own wait for the database does not make another one look dead.
         let mut statements = self.beat();
         let before = std::mem::take(silences);
         for other in others {
@@ -194,7 +196,7 @@ impl Presence {
         ]
     }
 
-    /// The row stays if its projector has counted up meanwhile.
+    /// The row stays if its projector has sent a heartbeat meanwhile.
     fn remove(&self, other: &Instance) -> Statement {
         let delete = format!("DELETE FROM ev_checkpoint WHERE {IS_NAMED} AND position = ?3");
         self.row(&other.id).bind(delete).bind(other.beats)

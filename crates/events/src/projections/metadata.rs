@@ -1,7 +1,7 @@
 //! Metadata of messages, and matchers that select by it.
 //!
-//! *Invariant*: a constraint matches only a value of its own kind: number, text or truth value. So a
-//! missing key matches no operator, not even `!=`. Every store follows this rule.
+//! *Invariant*: a constraint matches only a value of its own kind: number, text or truth value. So
+//! a missing key matches no operator, not even `!=`. Every store follows this rule.
 
 use std::cmp::Ordering;
 use std::sync::Arc;

@@ -12,8 +12,8 @@
 //! | [`admin`] | status, retry, skip, reset and rebuild, for operators |
 //! | `metrics` | measurements |
 //!
-//! *Invariant*: a projection's position, its state and its handlers' statements are committed in one
-//! write. That write checks the previous position and the fence of the projector's lease.
+//! *Invariant*: a projection's position, its state and its handlers' statements are committed in
+//! one write. That write checks the previous position and the fence of the projector's lease.
 
 pub mod admin;
 mod aggregate;

@@ -20,7 +20,8 @@ use crate::db::{Statement, Value};
 use crate::payload::Registry;
 use crate::poison::cause_of;
 
-/// State of a query or a projection. Every type with `Default` and serde's traits has this, as JSON.
+/// State of a query or a projection. Every type with `Default` and serde's traits has this, as
+/// JSON.
 pub trait ProjectionStateSerialization: Sized + Send + Sync {
     /// Returns the state before the first event.
     fn init() -> Self;

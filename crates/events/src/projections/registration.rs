@@ -1,8 +1,8 @@
 //! A projection's row in `ev_projection`, and the queries about its progress.
 //!
-//! A *generation* is one copy of a projection's state. The *active* one is in use. During a rebuild,
-//! a second one is being built. Each has its own checkpoints, one for each aggregate. The checkpoint
-//! with an empty part belongs to the whole stream.
+//! A *generation* is one copy of a projection's state. The *active* one is in use. During a
+//! rebuild, a second one is being built. Each has its own checkpoints, one for each aggregate. The
+//! checkpoint with an empty part belongs to the whole stream.
 //!
 //! *Invariant*: generations only grow, and a commit checks that its generation is still wanted.
 
@@ -17,7 +17,7 @@ use crate::log::dropped;
 use crate::poison::{Poisons, State};
 use crate::schema;
 
-/// Events that one query for aggregates with news looks at.
+/// Events that one query for aggregates with new events looks at.
 pub(super) const SCANNED_AT_ONCE: u64 = 5000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -162,14 +162,14 @@ impl Registration {
         row.map_or(Ok(0), |mut row| row.take(0))
     }
 
-    /// Returns the checkpoint that goes on past stopped aggregates. The one of the whole stream must
-    /// wait for them, because a projector of 0.14 does not look for their rows.
+    /// Returns the checkpoint that goes on past stopped aggregates. The one of the whole stream
+    /// must wait for them, because a projector of 0.14 does not look for their rows.
     pub(super) fn settled_past_stops(&self, generation: u64) -> Checkpoint {
         Checkpoint::new(format!("poison:settled:{}", self.poisons(generation).copy), "")
     }
 
-    /// Returns the statements that note that all aggregates have looked at their events up to `no`,
-    /// or are stopped.
+    /// Returns the statements that record that all aggregates have looked at their events up to
+    /// `no`, or are stopped.
     pub(super) fn settle(&self, dialect: Dialect, generation: u64, no: u64) -> Vec<Statement> {
         let sql = "UPDATE ev_checkpoint SET scanned_to = ?3 WHERE name = ?1 AND part = ?2 AND scanned_to < ?3";
         // MySQL lets an UPDATE read its own table only through a derived one.

@@ -26,7 +26,7 @@ use crate::db::{
 /// Shortest time between two wake-ups. It limits the reads of followers in a busy database.
 const WAKE_PAUSE: Duration = Duration::from_millis(2);
 
-/// Time for which a leader may be silent before the watches poll.
+/// Time for which a leader may be unresponsive before the watches poll.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Interval of that polling.

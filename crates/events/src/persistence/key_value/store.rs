@@ -1,7 +1,7 @@
 //! The data store on a [`Storage`].
 //!
-//! *Invariant*: a running batch keeps the store's claim. So the next owner sees all earlier batches,
-//! also one that its caller has given up.
+//! *Invariant*: a running batch keeps the store's claim. So the next owner sees all earlier
+//! batches, also one that its caller has given up.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The SQL of a data store, in six concerns. Each [`Dialect`] is a [`Driver`] with the methods
-//! below. An application's own driver overrides only those that it needs to change.
+//! The SQL of a data store, in six traits. Each [`Dialect`] is a [`Driver`] with the methods below.
+//! An application's own driver overrides only those that it needs to change.
 //!
 //! A method returns statements, and does not run them. So a whole batch is one write. A statement
 //! reports a conflict by its expected number of rows, or by a duplicate. `app` is always the key of
@@ -22,7 +22,7 @@ use crate::persistence::envelope::Envelope;
 use crate::persistence::error::Error;
 use crate::schema;
 
-/// All six concerns, and the schema.
+/// All six traits, and the schema.
 #[async_trait]
 pub trait Driver:
     LockDriver

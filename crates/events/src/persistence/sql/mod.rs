@@ -3,7 +3,7 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `driver` | the SQL of the six concerns |
+//! | `driver` | the SQL, in six traits |
 //! | `plan` | an operation as statements |
 //! | `writer` | batches as one transaction |
 //! | `store` | the data store |

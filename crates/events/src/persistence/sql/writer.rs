@@ -45,24 +45,31 @@ impl Target for Writer {
         let Planner { driver, dialect, log, .. } = &*self.sql;
         let operations = batches.iter().flatten();
         let events = operations.clone().filter_map(event_id).count() as u64;
+
+        // Statement 0 checks the fence. Statement 1 checks that no restore has lost an event of
+        // this store.
         let mut batch = Batch::from(self.fence.check(*dialect));
         let written = self.written.as_ref().map_or(0, |it| it.load(Ordering::Relaxed));
         batch
             .statements
             .extend((written > 0).then(|| log.check_position(Position::unmarked(written))));
         let checks = batch.statements.len();
+
         if events > 0 {
             batch.topics.push(log.topic());
             // The log is locked before any other row. Two batches with events then cannot deadlock.
             batch.statements.push(driver.update_next_offset(log, events));
             batch.statements.push(driver.select_next_event_offset(log));
         }
+
+        // `causes` has the operation of each statement, to name it in an error.
         let (mut causes, mut later) = (vec![None; batch.statements.len()], events);
         for operation in operations {
             later -= u64::from(event_id(operation).is_some());
             batch.statements.extend(self.sql.plan(operation, later)?);
             causes.resize(batch.statements.len(), Some(operation));
         }
+
         let done = self.db.write_new(batch).await.map_err(|error| {
             match error.statement().map(|index| (index, causes.get(index).copied().flatten())) {
                 Some((0, _)) => Error::LockExpired,
@@ -73,6 +80,7 @@ impl Target for Writer {
                 _ => Error::Db(error),
             }
         })?;
+
         let next = if events == 0 { 0 } else { Done::number(&done, checks + 1)? };
         self.written.iter().for_each(|it| _ = it.fetch_max(next, Ordering::Relaxed));
         let mut offsets = next.saturating_sub(events)..next;

@@ -20,7 +20,9 @@ use crate::projections::metrics::Metrics;
 /// Pause after the queue could not be reached.
 const QUEUE_PAUSE: Duration = Duration::from_millis(200);
 
-/// Handles a notification. For a catch-up, its trigger queues. Otherwise its trigger requeues.
+/// Handles a notification, or a full catch-up if that is `None`. The second argument adds further
+/// notifications to the queue. During a catch-up they are due at once. Otherwise they count as
+/// retries, and are due after the retry delay.
 pub type ProcessHandler = Arc<
     dyn Fn(
             Option<ProjectionNotification>,
@@ -102,7 +104,7 @@ impl ProjectionNotificationProcessor {
 }
 
 impl Running {
-    /// Returns a trigger that queues.
+    /// Returns a trigger whose notifications are due at once.
     pub fn trigger(&self) -> ProjectionTrigger {
         self.shared.trigger(false)
     }

@@ -3,7 +3,8 @@
 //! A failed handler may have changed the state halfway. So its batch is dropped, and its events are
 //! repeated from the stored state. If the database refuses effects, each event gets its own commit.
 //!
-//! *Invariant*: when an event's failure is returned, all events before the failing one are committed.
+//! *Invariant*: when an event's failure is returned, all events before the failing one are
+//! committed.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -56,7 +57,7 @@ struct Pending<S> {
     begun: Instant,
 }
 
-/// How a pass treats events that an earlier pass has failed at.
+/// What earlier passes have learned from a failure, and the next pass must respect.
 #[derive(Default)]
 struct Care {
     /// Events up to this number get a commit each.

@@ -1,4 +1,5 @@
-//! What both projectors share: one attempt for a notification, and the care of generations.
+//! What both projectors share: one attempt for a notification, and building and removing
+//! generations.
 //!
 //! *Invariant*: a new generation becomes active only after it has caught up without a failure.
 
@@ -208,7 +209,7 @@ impl<P: Projection> Core<P> {
             current.active
         });
 
-        // The head was read first. So this look sees each projector that began before those events.
+        // The head was read first. So this read sees each projector that began before those events.
         self.presence.look().await?;
         if self.presence.stands_back() {
             let is_current = self.storage.is_current(&current, generation, notification).await?;
@@ -325,7 +326,8 @@ impl<P: Projection> Core<P> {
         Err(Error::TooManyRetries)
     }
 
-    /// Notes a listener's notification. It may be an operator's request, or continue a rebuild.
+    /// Counts a listener's notification. Wakes [`Core::tend_when_asked`] if it may be an operator's
+    /// request, or if an interrupted rebuild can continue.
     pub(super) fn note(&self, notification: Option<&ProjectionNotification>) {
         self.options.metrics.received_notification(notification.is_some());
         if self.is_interrupted.swap(false, Ordering::SeqCst) || notification.is_none() {
@@ -338,7 +340,7 @@ impl<P: Projection> Core<P> {
         stop.run_until_cancelled(tokio::time::sleep(self.options.retry_delay)).await.is_some()
     }
 
-    /// Tends the generations whenever an operator may have asked for something, until the stop.
+    /// Calls [`Core::tend`] whenever an operator may have asked for something, until the stop.
     pub(super) async fn tend_when_asked(&self, stop: &CancellationToken) {
         while stop.run_until_cancelled(self.asked.notified()).await.is_some() {
             match self.tend(stop).await {
@@ -422,8 +424,8 @@ impl<P: Projection> Core<P> {
         Ok(is_complete)
     }
 
-    /// Notes that all aggregates have looked at their events up to `no`. Later searches begin there.
-    /// `head` comes from [`ProjectorStorage::check_head`], before the search.
+    /// Records that all aggregates have looked at their events up to `no`. Later searches begin
+    /// there. `head` comes from [`ProjectorStorage::check_head`], before the search.
     pub(super) async fn settle(
         &self,
         of: &Registration,

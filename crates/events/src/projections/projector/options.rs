@@ -86,8 +86,8 @@ pub struct ProjectorOptions {
     pub lease: LeaseOptions,
     /// Most events of one commit. With 1, a handler sees all earlier effects. Default: 1,000.
     pub events_per_commit: usize,
-    /// Replaces the default loader. An event that it cannot decode is not recorded, and so cannot be
-    /// parked or skipped.
+    /// Replaces the default loader. An event that it cannot decode is not recorded, and so cannot
+    /// be parked or skipped.
     pub loader: Option<EventStreamLoader>,
     /// Receives measurements.
     pub metrics: Arc<dyn Metrics>,

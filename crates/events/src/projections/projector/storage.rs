@@ -1,4 +1,5 @@
-//! The lease and the checkpoint of a projection. Aggregates share 64 leases, by a hash of their ids.
+//! The lease and the checkpoint of a projection. Aggregates share 64 leases, by a hash of their
+//! ids.
 //!
 //! *Invariant*: every write to a checkpoint checks the lease's fence, the generation, and the
 //! position that the writer has read.
@@ -187,7 +188,8 @@ impl ProjectorStorage {
         Registration::load(&**self.db(), &self.name).await
     }
 
-    /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the row.
+    /// Like [`ProjectorStorage::registration`], but registers again after a restore has lost the
+    /// row.
     pub(super) async fn registered(&self) -> Result<Registration, Error> {
         if let Some(found) = Registration::find(&**self.db(), &self.name).await? {
             found.check_not_dropped()?;
@@ -349,7 +351,8 @@ impl ProjectorTransaction<'_> {
     }
 
     /// Commits new progress, and `effects` with it. If the database refuses one of these, the error
-    /// is [`Error::ProjectionHandler`]. After a lost lease, it is [`Error::ProjectionFailedToLock`].
+    /// is [`Error::ProjectionHandler`]. After a lost lease, it is
+    /// [`Error::ProjectionFailedToLock`].
     pub async fn commit_state(
         &mut self,
         mut new: ProjectionRawState,

@@ -1,6 +1,7 @@
 //! An event store with handlers that run in the append's transaction.
 //!
-//! *Invariant*: the messages and all writes of their handlers are committed together, or not at all.
+//! *Invariant*: the messages and all writes of their handlers are committed together, or not at
+//! all.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

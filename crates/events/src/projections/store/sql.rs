@@ -146,7 +146,8 @@ impl SqlEventStore {
         if let Some(log) = known { Ok(log) } else { self.find(name).await }
     }
 
-    /// Calls `work` with a stream. Looks it up again if a restore has removed it, or changed its id.
+    /// Calls `work` with a stream. Looks it up again if a restore has removed it, or changed its
+    /// id.
     pub(super) async fn with_stream<T, F: Future<Output = Result<T, Error>>>(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! The place and the columns of a stream's messages.
+//! The table and the columns of a stream's messages.
 //!
 //! *Invariant*: every table of events has the columns and indices of `ev_event`, and may have more.
 //! Its stream's exact name and head are in `ev_log`.
