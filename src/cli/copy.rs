@@ -34,8 +34,8 @@ pub(super) fn begin(dir: &Path, bytes: u64) -> Result<Box<dyn NewCopy>> {
     let disk: Arc<dyn Disk> = RealDisk::open(dir)?;
     let needed = ByteSize(bytes);
     let free = ByteSize(disk.available_bytes()?);
-    let place = dir.parent().unwrap_or(dir).display();
-    ensure!(needed < free, "the copy needs {needed}, but {place} has {free}: set TMPDIR");
+    let parent = dir.parent().unwrap_or(dir).display();
+    ensure!(needed < free, "the copy needs {needed}, but {parent} has {free}: set TMPDIR");
 
     let catalog = Catalog::open(disk.clone())?;
     catalog.spill_space().set_heap_bytes_max(HEAP_BYTES_MAX);

@@ -330,10 +330,11 @@ impl Hooks {
     }
 
     /// Records durably whether this node is recovering: it may have forgotten its votes.
-    pub(crate) async fn remember_silence(self: &Arc<Hooks>, silent: bool) -> io::Result<()> {
-        self.note(move |stored| match silent {
-            true if !stored.silent => StoredIdentity { silent, ..stored.with_entries_needed() },
-            _ => StoredIdentity { silent, ..stored },
+    pub(crate) async fn remember_silence(self: &Arc<Hooks>, recovering: bool) -> io::Result<()> {
+        self.note(move |stored| {
+            let begins = recovering && !stored.recovering;
+            let stored = if begins { stored.with_entries_needed() } else { stored };
+            StoredIdentity { recovering, ..stored }
         })
         .await
     }
@@ -424,11 +425,15 @@ impl PeerHooks for Hooks {
                     entries(executor, body, read).await
                 }
                 Question::Upgraded => {
-                    gate.inspect(|gate| gate.note_upgraded());
+                    if let Some(gate) = gate {
+                        gate.note_upgraded();
+                    }
                     Ok(Bytes::new())
                 }
                 Question::UpdateFailed => {
-                    gate.inspect(|gate| gate.note_failure_of(from, &body));
+                    if let Some(gate) = gate {
+                        gate.note_failure_of(from, &body);
+                    }
                     Ok(Bytes::new())
                 }
                 Question::View | Question::Hashes | Question::Pages | Question::Page => {

@@ -244,7 +244,7 @@ fn is_due(member: &Member, tried: Option<LogId>, overlay: OverlayLimits) -> bool
 
 /// Returns the last index that the checkpoints of all members cover. No member needs an entry up to
 /// there, not even to repair its log. `None` if a member does not answer, or a purge frees no file.
-async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
+async fn needless_entries(member: &Member, covered: u64) -> Option<u64> {
     let first = member.log().state().purged.map_or(0, |purged| purged.index + 1);
     // A log that fills less than a quarter of a segment has no second file.
     if member.log().bytes_since(first) <= member.config().limits.log_segment_bytes / 4 {
@@ -262,7 +262,7 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
     };
     let others =
         member.core().view().members.into_iter().filter(|it| !member.core().is_self(it.id));
-    join_all(others.map(ask)).await.into_iter().try_fold(folded, |least, it| Some(least.min(it?)))
+    join_all(others.map(ask)).await.into_iter().try_fold(covered, |least, it| Some(least.min(it?)))
 }
 
 /// Purges the log up to index `covered`, which the last checkpoint covers, but keeps the newest
@@ -270,28 +270,35 @@ async fn needless_entries(member: &Member, folded: u64) -> Option<u64> {
 /// they add at most `held_bytes`. Entries that an archive lacks stay too, up to `ARCHIVE_LOG_TIMES`
 /// times `limits.log_keep_bytes`. A `held_bytes` of 0 means that the disk is nearly full. Then
 /// nothing extra is kept, and an archive may get a gap.
-async fn purge(member: &Member, holds: &PurgeHolds, folded: u64, keep_bytes: u64, held_bytes: u64) {
+async fn purge(
+    member: &Member,
+    holds: &PurgeHolds,
+    covered: u64,
+    keep_bytes: u64,
+    held_bytes: u64,
+) {
     let log = member.log();
     let held_bytes_max = keep_bytes + held_bytes;
     let bounded = |held: &u64| log.bytes_since(held + 1) <= held_bytes_max;
-    let mut folded = folded.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));
+    let mut covered = covered.min(holds.lowest().filter(bounded).unwrap_or(u64::MAX));
     let archived = member.archiving().needs().saturating_sub(1);
-    if archived < folded && held_bytes > 0 {
+    if archived < covered && held_bytes > 0 {
         let times = limits::ARCHIVE_LOG_TIMES;
-        purge_to(member, folded, member.config().limits.log_keep_bytes.saturating_mul(times)).await;
-        folded = archived;
+        purge_to(member, covered, member.config().limits.log_keep_bytes.saturating_mul(times))
+            .await;
+        covered = archived;
     }
-    purge_to(member, folded, keep_bytes).await;
+    purge_to(member, covered, keep_bytes).await;
 }
 
 /// Purges the log up to index `covered`, but keeps the newest `keep_bytes`.
-async fn purge_to(member: &Member, folded: u64, keep_bytes: u64) {
+async fn purge_to(member: &Member, covered: u64, keep_bytes: u64) {
     let log = member.log();
     let first = log.state().purged.map_or(0, |purged| purged.index + 1);
-    if log.bytes_since(first) <= keep_bytes || first > folded {
+    if log.bytes_since(first) <= keep_bytes || first > covered {
         return;
     }
-    let (mut low, mut high) = (first, folded + 1);
+    let (mut low, mut high) = (first, covered + 1);
     while low < high {
         let middle = low + (high - low) / 2;
         if log.bytes_since(middle) > keep_bytes { low = middle + 1 } else { high = middle }

@@ -117,7 +117,7 @@ impl HostDir {
 
         let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
         let has_cluster = stored.cluster.is_some();
-        let was_called = stored.joined || stored.silent;
+        let was_called = stored.joined || stored.recovering;
         if config.bootstrap && !has_cluster && (was_called || self.was_member()) {
             tracing::warn!(
                 "{} has no data, but was a member's: this node founds no cluster, and waits for the \

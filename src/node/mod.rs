@@ -350,7 +350,7 @@ impl Node {
         }
         identity.promises().keep(log.clone());
         silence::recall(&*disk, &identity).map_err(failed("promises"))?;
-        if stored.silent {
+        if stored.recovering {
             identity.promises().fall_silent();
         }
         let history = losses::recall(&*disk, &log, env.executor).map_err(failed("terms"))?;
@@ -362,9 +362,9 @@ impl Node {
         }
 
         // A copied directory may lack entries that this node has acknowledged.
-        let doubt = unsure::examine(&*disk, &config, &log, identity.promises());
-        let doubt = doubt.map_err(failed("stamp"))?;
-        let is_original = doubt.is_none() && identity.promises().trust().is_settled();
+        let unverified = unsure::examine(&*disk, &config, &log, identity.promises());
+        let unverified = unverified.map_err(failed("stamp"))?;
+        let is_original = unverified.is_none() && identity.promises().trust().is_settled();
         if is_original && !unsure::renew_stamp(&*disk) && has_directory {
             tracing::warn!(
                 "the file system stores no birth times, so this node cannot notice an older copy \
@@ -436,7 +436,7 @@ impl Node {
         let founding = Arc::new(Founding { member: member.clone(), hooks: hooks.clone() });
         hooks.attach(&member, gate.as_ref(), &founding);
         core.set_entries_needed(stored.entries_needed);
-        core.set_unsure(doubt.is_some());
+        core.set_unsure(unverified.is_some());
         let peers = Arc::new(PeerHandler {
             raft: Arc::new(core.raft().clone()),
             identity: identity.clone(),
@@ -447,7 +447,8 @@ impl Node {
             refused: Mutex::default(),
         });
         core.raft().run();
-        let listens_later = is_hosted && founder::prepare(&member, doubt.is_some(), listen).await;
+        let listens_later =
+            is_hosted && founder::prepare(&member, unverified.is_some(), listen).await;
 
         // From here on, the node accepts connections.
         let (stopping, _) = watch::channel(false);
@@ -490,9 +491,9 @@ impl Node {
 
         // Background tasks. A panic in any of them ends the node.
         let checkpoints = checkpoints::keep(member.clone(), holds, overlay, stopping.subscribe());
-        let promises =
+        let high_water_marks =
             silence::remember(disk.clone(), identity.clone(), env.executor, stopping.subscribe());
-        let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(promises)];
+        let mut tasks = vec![tokio::spawn(checkpoints), tokio::spawn(high_water_marks)];
         if listens_later {
             let founder = Founder { member: member.clone(), hooks: hooks.clone(), listen };
             tasks.push(tokio::spawn(founder.run()));
@@ -508,7 +509,7 @@ impl Node {
             tasks.push(tokio::spawn(emptied::invite(member.clone())));
         }
         let verification = Verification {
-            cause: doubt,
+            cause: unverified,
             listen,
             member: member.clone(),
             hooks: hooks.clone(),
@@ -599,7 +600,9 @@ impl Node {
 
     /// Reloads the TLS files now. The node also checks them every few seconds.
     pub fn reload_tls(&self) {
-        self.tls.iter().for_each(|tls| security::reload(tls, &self.member));
+        if let Some(tls) = &self.tls {
+            security::reload(tls, &self.member);
+        }
     }
 
     /// Stops the node: hands over leadership and role, answers clients, closes connections, and

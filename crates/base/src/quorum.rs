@@ -36,7 +36,7 @@ fn plural<'a>(count: usize, one: &'a str, more: &'a str) -> &'a str {
 /// `members` are the voters. Otherwise `members` are the addresses that were tried, and the
 /// sentence says nothing about votes.
 pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
-    let answering = members.iter().filter(|(_, voice)| *voice == Reachability::Answers);
+    let answering = members.iter().filter(|(_, contact)| *contact == Reachability::Answers);
     let answering: Vec<&str> = answering.map(|(address, _)| address.as_str()).collect();
     let what = if known { "member" } else { "address" };
     let whats = if known { "members" } else { "addresses" };
@@ -49,16 +49,16 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
     if count > 0 {
         text.push_str(&format!(" ({})", answering.join(", ")));
     }
-    let silent: Vec<String> = members
+    let unreachable: Vec<String> = members
         .iter()
-        .filter_map(|(address, voice)| match voice {
+        .filter_map(|(address, contact)| match contact {
             Reachability::Answers => None,
             Reachability::Silent(how) => Some(format!("{address} {how}")),
         })
         .collect();
-    if !silent.is_empty() {
+    if !unreachable.is_empty() {
         text.push_str("; ");
-        text.push_str(&silent.join(", "));
+        text.push_str(&unreachable.join(", "));
     }
     if known && of > 0 {
         let needed = votes_needed(of);
@@ -79,7 +79,7 @@ pub fn no_leader(members: &[(String, Reachability)], known: bool) -> String {
 mod tests {
     use super::*;
 
-    fn silent(how: &str) -> Reachability {
+    fn unreachable(how: &str) -> Reachability {
         Reachability::Silent(how.to_owned())
     }
 
@@ -87,8 +87,8 @@ mod tests {
     fn the_sentence() {
         let three = [
             ("a:1".to_owned(), Reachability::Answers),
-            ("b:2".to_owned(), silent("refused the connection")),
-            ("c:3".to_owned(), silent("did not answer in 2 s")),
+            ("b:2".to_owned(), unreachable("refused the connection")),
+            ("c:3".to_owned(), unreachable("did not answer in 2 s")),
         ];
         assert_eq!(
             no_leader(&three, true),
@@ -101,7 +101,7 @@ mod tests {
              answer in 2 s"
         );
         assert_eq!(
-            no_leader(&[("a:1".to_owned(), silent("is gone"))], true),
+            no_leader(&[("a:1".to_owned(), unreachable("is gone"))], true),
             "no leader: 0 of 1 member answer; a:1 is gone; 1 vote is needed, 1 more is missing"
         );
         let two: Vec<_> = ["a:1", "b:2"].map(|a| (a.to_owned(), Reachability::Answers)).into();

@@ -64,12 +64,12 @@ pub fn note_blocking() {
 #[cold]
 fn note_blocked() {
     if BLOCKED.fetch_add(1, Ordering::Relaxed) == 0 {
-        let place = match cfg!(debug_assertions) {
+        let backtrace = match cfg!(debug_assertions) {
             true => std::backtrace::Backtrace::force_capture(),
             false => std::backtrace::Backtrace::capture(),
         };
         tracing::error!(
-            "consensus used SQLite, a file or a session's socket: this is a bug\n{place}"
+            "consensus used SQLite, a file or a session's socket: this is a bug\n{backtrace}"
         );
     }
 }

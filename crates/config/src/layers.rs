@@ -21,13 +21,13 @@ use crate::variables::{DATA_DIR, IN_CONTAINER, VOLUME, key_of, parse_bool};
 pub struct Override {
     pub(crate) key: String,
     value: Value,
-    place: String,
+    origin: String,
 }
 
 impl Override {
     /// Sets `key` to `value`. `flag`, such as `--dir`, is shown in error messages about the value.
     pub fn new(flag: &str, key: &str, value: impl Into<Value>) -> Override {
-        Override { key: key.to_owned(), value: value.into(), place: flag.to_owned() }
+        Override { key: key.to_owned(), value: value.into(), origin: flag.to_owned() }
     }
 
     /// Parses `key=value`, the argument of `--set`. The value has the same syntax as in an
@@ -42,10 +42,10 @@ impl Override {
                 "--set {text}: there is no value: write --set KEY=VALUE"
             )));
         };
-        let (key, place) = (key.trim().to_owned(), format!("--set {}", key.trim()));
-        let known = known_value(&defaults(), &key, &place)?;
-        let value = parse_like(&known, value.trim(), &place)?;
-        Ok(Override { key, value, place })
+        let (key, origin) = (key.trim().to_owned(), format!("--set {}", key.trim()));
+        let known = known_value(&defaults(), &key, &origin)?;
+        let value = parse_like(&known, value.trim(), &origin)?;
+        Ok(Override { key, value, origin })
     }
 }
 
@@ -114,15 +114,15 @@ pub(crate) fn merge_into(mut table: Table, values: Vec<Override>) -> Result<Conf
     }
 
     let defaults = defaults();
-    for Override { key, value, place } in values {
-        let known = known_value(&defaults, &key, &place)?;
-        let value = convert_like(&known, value, &place)?;
+    for Override { key, value, origin } in values {
+        let known = known_value(&defaults, &key, &origin)?;
+        let value = convert_like(&known, value, &origin)?;
         let is_of_members = key == "cluster" || key == "join";
         set(&mut table, &key, if is_of_members { tidy_addresses(value) } else { value });
         // Deserializes the table after each key, so that an error can name the key that caused it.
         if let Err(error) = Config::deserialize(table.clone()) {
             let why = error.message().trim_end().replace('\n', " ");
-            return Err(ConfigError(format!("{place}: {why}")));
+            return Err(ConfigError(format!("{origin}: {why}")));
         }
     }
     let mut config =
@@ -172,7 +172,7 @@ fn from_file(path: &Path) -> Result<Vec<Override>, ConfigError> {
         let odd = odd.map(|c| format!(" (the line has the character U+{:04X})", u32::from(c)));
         ConfigError(format!("{name}, line {line}: {why}{}", odd.unwrap_or_default()))
     })?;
-    let value = |(key, value)| Override { place: format!("{name}: {key}"), key, value };
+    let value = |(key, value)| Override { origin: format!("{name}: {key}"), key, value };
     Ok(flatten("", &table).into_iter().map(value).collect())
 }
 
@@ -197,24 +197,24 @@ pub(crate) fn from_environment(
         let Some(key) = key_of(&name) else { continue };
         let known = known_value(&table, &key, &name)?;
         let value = parse_like(&known, &text, &name)?;
-        values.push(Override { key, value, place: name });
+        values.push(Override { key, value, origin: name });
     }
     values.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(values)
 }
 
 /// Gives `value` the type of `known`. Quotes do not matter: `"5"` is a number, and `1024` a size.
-fn convert_like(known: &Value, value: Value, place: &str) -> Result<Value, ConfigError> {
+fn convert_like(known: &Value, value: Value, origin: &str) -> Result<Value, ConfigError> {
     match value {
         _ if value.same_type(known) => Ok(value),
-        Value::String(text) => parse_like(known, &text, place),
-        Value::Integer(number) => parse_like(known, &number.to_string(), place),
-        _ => Err(ConfigError(format!("{place}: it must be {}", kind(known)))),
+        Value::String(text) => parse_like(known, &text, origin),
+        Value::Integer(number) => parse_like(known, &number.to_string(), origin),
+        _ => Err(ConfigError(format!("{origin}: it must be {}", kind(known)))),
     }
 }
 
 /// Parses `text` as a value of the same type as `known`.
-fn parse_like(known: &Value, text: &str, place: &str) -> Result<Value, ConfigError> {
+fn parse_like(known: &Value, text: &str, origin: &str) -> Result<Value, ConfigError> {
     let parsed = match known {
         Value::String(_) => Some(Value::String(text.to_owned())),
         Value::Integer(_) => {
@@ -230,7 +230,7 @@ fn parse_like(known: &Value, text: &str, place: &str) -> Result<Value, ConfigErr
         }
         _ => None,
     };
-    parsed.ok_or_else(|| ConfigError(format!("{place}: \"{text}\" is not {}", kind(known))))
+    parsed.ok_or_else(|| ConfigError(format!("{origin}: \"{text}\" is not {}", kind(known))))
 }
 
 fn kind(known: &Value) -> &'static str {
@@ -245,7 +245,7 @@ fn kind(known: &Value) -> &'static str {
 
 /// Returns the present value of `key`. The error for an unknown key suggests the most similar known
 /// key.
-fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigError> {
+fn known_value(table: &Table, key: &str, origin: &str) -> Result<Value, ConfigError> {
     if let Some(value) = get(table, key)
         && !value.is_table()
     {
@@ -267,9 +267,9 @@ fn known_value(table: &Table, key: &str, place: &str) -> Result<Value, ConfigErr
         .unwrap_or_default();
     // For a value from a file, `origin` ends with the key. The message below names the key itself,
     // so the key is removed from `origin`.
-    let place = place.strip_suffix(&format!(": {key}")).unwrap_or(place);
+    let origin = origin.strip_suffix(&format!(": {key}")).unwrap_or(origin);
     Err(ConfigError(format!(
-        "{place}: unknown key \"{key}\": the nearest known one is \"{nearest}\""
+        "{origin}: unknown key \"{key}\": the nearest known one is \"{nearest}\""
     )))
 }
 

@@ -103,7 +103,10 @@ impl Dial for Connector {
                 None => NodeDial.dial(&with_port(address)).await,
                 // The function gives no reason. A refusal lets an election begin at once.
                 Some(queue) => stream_of(queue.ask(address).await.map_err(|_| {
-                    io::Error::new(io::ErrorKind::ConnectionRefused, "the host cannot connect")
+                    io::Error::new(
+                        io::ErrorKind::ConnectionRefused,
+                        "the host program cannot connect",
+                    )
                 })?),
             }
         })

@@ -299,7 +299,8 @@ extern "C" fn dqlite_node_describe_last_entry(
     term: Option<&mut u64>,
 ) -> c_int {
     call(node, |handle| {
-        let (index, term) = index.zip(term).ok_or(Failure::misuse("a result's place is NULL"))?;
+        let (index, term) =
+            index.zip(term).ok_or(Failure::misuse("the pointer for a result is NULL"))?;
         (*index, *term) = handle.last_entry()?;
         Ok(())
     })

@@ -27,7 +27,7 @@ impl Target<'_> {
             return Err(wrong(&"it exists: name a new directory"));
         }
         let unusable =
-            |error| wrong(&format!("{error}: name a place in a directory that you can write to"));
+            |error| wrong(&format!("{error}: name a path in a directory that you can write to"));
         let parent = quire_disk::directory_of(path).canonicalize().map_err(unusable)?;
         if sources.iter().any(|it| it.canonicalize().is_ok_and(|it| parent.starts_with(it))) {
             return Err(wrong(&"it is inside of a source: name a directory beside that"));

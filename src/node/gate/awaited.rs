@@ -24,8 +24,9 @@ impl Notice {
     pub(super) fn await_rows(&mut self, rows: Vec<NodeRow>) {
         let awaited = |NodeRow { id, name, address, .. }| {
             let member = (name == name_of_member(id)).then_some(id);
-            let is_silent = self.awaited.iter().any(|it| it.member == member && it.is_silent);
-            Awaited { member, name, address, is_silent }
+            let is_unreachable =
+                self.awaited.iter().any(|it| it.member == member && it.is_unreachable);
+            Awaited { member, name, address, is_unreachable }
         };
         self.awaited = rows.into_iter().map(awaited).collect();
         self.failed_elsewhere.retain(|id, _| self.awaited.iter().any(|it| it.member == Some(*id)));
@@ -40,7 +41,7 @@ impl NodeGate {
             for (id, said) in join_all(ids.into_iter().map(|id| self.member.describe(id))).await {
                 self.announce(|notice| {
                     for awaited in notice.awaited.iter_mut().filter(|it| it.member == Some(id)) {
-                        awaited.is_silent = said.is_none();
+                        awaited.is_unreachable = said.is_none();
                     }
                     // A member that accepts clients runs its old build again.
                     if said.is_some_and(|said| said.lets_in) {

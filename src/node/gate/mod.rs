@@ -173,10 +173,10 @@ impl NodeGate {
         self.announce(|notice| *notice = Notice::starting());
     }
 
-    fn open(&self, judged: Option<DatabaseId>) {
+    fn open(&self, checked_id: Option<DatabaseId>) {
         self.announce(|notice| {
             *notice = Notice { verdict: Gate::Ready.into(), ..Notice::starting() };
-            match DatabaseName::new(&self.database).ok().zip(judged) {
+            match DatabaseName::new(&self.database).ok().zip(checked_id) {
                 Some((name, id)) => self.member.admit_clients_to(name, id),
                 None => self.member.admit_clients(),
             }
@@ -213,10 +213,11 @@ impl NodeGate {
     }
 
     pub(crate) fn spawn(self: &Arc<NodeGate>) -> Vec<JoinHandle<()>> {
-        let [passing, keeping] = [(); 2].map(|()| self.clone());
+        let for_gate = self.clone();
+        let for_heartbeats = self.clone();
         vec![
-            tokio::spawn(async move { passing.guard().await }),
-            tokio::spawn(async move { keeping.keep_nodes().await }),
+            tokio::spawn(async move { for_gate.guard().await }),
+            tokio::spawn(async move { for_heartbeats.keep_nodes().await }),
         ]
     }
 
@@ -225,11 +226,11 @@ impl NodeGate {
     async fn guard(&self) {
         let mut was_replaced = false;
         loop {
-            let judged = OnceLock::new();
+            let checked_id = OnceLock::new();
             tokio::select! {
                 biased;
-                () = self.wait_replaced(&judged) => {}
-                never = self.pass(was_replaced, &judged) => match never {},
+                () = self.wait_replaced(&checked_id) => {}
+                never = self.pass(was_replaced, &checked_id) => match never {},
             }
             was_replaced = true;
             self.close();
@@ -244,7 +245,7 @@ impl NodeGate {
 
     /// Creates the database if it is missing, and records its id in `checked_id` before the gate
     /// reads it. Otherwise a restore right after its creation would go unnoticed.
-    async fn note_database(&self, judged: &OnceLock<DatabaseId>) {
+    async fn note_database(&self, checked_id: &OnceLock<DatabaseId>) {
         const ANY: &str = "SELECT 1";
         if self.store().is_none() {
             // After an error, the gate's own requests fail too, or `wait_replaced` records the id.
@@ -252,14 +253,17 @@ impl NodeGate {
             self.read_here::<i64>(ReadLevel::Linearizable, ANY).await;
         }
         if let Some(store) = self.store() {
-            judged.get_or_init(|| store.id());
+            checked_id.get_or_init(|| store.id());
         }
     }
 
     /// Waits until the database has another id than `checked_id`.
-    async fn wait_replaced(&self, judged: &OnceLock<DatabaseId>) {
+    async fn wait_replaced(&self, checked_id: &OnceLock<DatabaseId>) {
         loop {
-            if self.store().is_some_and(|store| *judged.get_or_init(|| store.id()) != store.id()) {
+            if self
+                .store()
+                .is_some_and(|store| *checked_id.get_or_init(|| store.id()) != store.id())
+            {
                 return;
             }
             tokio::time::sleep(LOOK_MIN).await;
@@ -267,16 +271,16 @@ impl NodeGate {
     }
 
     /// Lets clients in whenever the gate is open.
-    async fn pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) -> Infallible {
+    async fn pass(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) -> Infallible {
         let node = self.member.id();
         loop {
             tokio::select! {
                 biased;
-                () = self.wait_open(was_replaced, judged) => {}
+                () = self.wait_open(was_replaced, checked_id) => {}
                 never = self.rehearse_while_waiting() => match never {},
                 never = self.watch_awaited() => match never {},
             }
-            self.open(judged.get().copied());
+            self.open(checked_id.get().copied());
             tracing::info!(node, "the schema gate is open: clients are accepted");
 
             self.wait_row_lost().await;
@@ -288,7 +292,7 @@ impl NodeGate {
         }
     }
 
-    async fn wait_open(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
+    async fn wait_open(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) {
         let node = self.member.id();
         let is_listed = |now: &Leadership| now.members.iter().any(|member| member.id == node);
         loop {
@@ -298,7 +302,7 @@ impl NodeGate {
             let is_other = |now: &Leadership| now.leader.is_some() && now.leader != leader;
             tokio::select! {
                 biased;
-                () = self.try_to_pass(was_replaced, judged) => return,
+                () = self.try_to_pass(was_replaced, checked_id) => return,
                 // Starts again when the leader changes, because the attempt may be waiting for an
                 // answer from the old leader.
                 () = self.wait_for_leadership(is_other) => {}
@@ -308,8 +312,8 @@ impl NodeGate {
         }
     }
 
-    async fn try_to_pass(&self, was_replaced: bool, judged: &OnceLock<DatabaseId>) {
-        self.note_database(judged).await;
+    async fn try_to_pass(&self, was_replaced: bool, checked_id: &OnceLock<DatabaseId>) {
+        self.note_database(checked_id).await;
 
         // An operator may put a patch file into the data directory: SQL that the gate runs once.
         let Config { address, data_dir, .. } = self.member.config();

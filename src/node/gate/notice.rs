@@ -31,7 +31,7 @@ pub(super) struct Awaited {
     pub member: Option<NodeId>,
     pub name: String,
     pub address: String,
-    pub is_silent: bool,
+    pub is_unreachable: bool,
 }
 
 /// The result of the gate's last check.
@@ -137,10 +137,10 @@ impl Notice {
 
 impl std::fmt::Display for Awaited {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Awaited { member, name, address, is_silent } = self;
+        let Awaited { member, name, address, is_unreachable } = self;
         match member {
             None => write!(f, "the instance {name} ({address})"),
-            Some(id) if !is_silent => write!(f, "member {id} ({address})"),
+            Some(id) if !is_unreachable => write!(f, "member {id} ({address})"),
             Some(id) => write!(
                 f,
                 "member {id} ({address}, which does not answer: if it is gone for good, run `quire \

@@ -88,10 +88,10 @@ impl NodeGate {
     /// Returns the members that answered recently, and all members with their addresses.
     fn alive(&self) -> (BTreeSet<NodeId>, BTreeMap<NodeId, String>) {
         let own = self.member.id();
-        let silences = self.member.core().silences();
+        let last_answers = self.member.core().silences();
         let heard = |id: &NodeId| {
-            let silence = silences.get(id).copied().flatten();
-            *id == own || silence.is_some_and(|silence| silence <= SILENCE_MAX)
+            let ago = last_answers.get(id).copied().flatten();
+            *id == own || ago.is_some_and(|ago| ago <= SILENCE_MAX)
         };
         let members = self.member.leadership().members;
         let listed = |of: &MemberInfo| (of.id, address::for_members(&of.address).to_owned());

@@ -54,8 +54,8 @@ pub(crate) async fn prepare(member: &Member, is_copy: bool, listen: Duration) ->
     }
 
     let is_new_founder = member.config().bootstrap && !has_cluster;
-    let is_lone_copy = is_copy && member.core().view().members.len() == 1;
-    let must_listen = !listen.is_zero() && (is_new_founder || is_lone_copy);
+    let is_single_copy = is_copy && member.core().view().members.len() == 1;
+    let must_listen = !listen.is_zero() && (is_new_founder || is_single_copy);
     if must_listen {
         identity.other_clusters().listening().prepare();
     }

@@ -124,11 +124,11 @@ impl LossWatch {
             {
                 (read, recorded) = (version, holders);
             }
-            let concern = self.concern(&recorded);
-            if concern != said {
-                concern.iter().for_each(|concern| tracing::error!("{concern}"));
-                self.member.concerns().report(Concern::LostWrites, concern.clone());
-                said = concern;
+            let alarm = self.alarm(&recorded);
+            if alarm != said {
+                alarm.iter().for_each(|alarm| tracing::error!("{alarm}"));
+                self.member.concerns().report(Concern::LostWrites, alarm.clone());
+                said = alarm;
             }
             tokio::time::sleep(LOOK).await;
         }
@@ -150,7 +150,7 @@ impl LossWatch {
         let (history, disk) = (self.history.clone(), self.disk.clone());
         let learn = move || if history.learn()? { store(&*disk, &history) } else { Ok(()) };
         if let Some(Err(error)) = self.member.env().executor.blocking(learn).await {
-            tracing::debug!(%error, "cannot note the terms of the log");
+            tracing::debug!(%error, "cannot record the terms of the log");
         }
     }
 
@@ -172,7 +172,7 @@ impl LossWatch {
         told.await.map(drop).map_err(|error| error.to_string())
     }
 
-    fn concern(&self, recorded: &[NodeId]) -> Option<String> {
+    fn alarm(&self, recorded: &[NodeId]) -> Option<String> {
         // A leader without a quorum can record nothing, but it can tell what it has seen.
         let mut holders = recorded.to_vec();
         holders.extend(self.history.suspects(self.member.core().leads_in()).into_keys());

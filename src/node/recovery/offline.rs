@@ -173,8 +173,9 @@ impl Offline {
         // Stores the new cluster id before the new membership. After a crash in between, the node
         // still has the old membership. But the old members refuse the new cluster id, so the node
         // cannot form a quorum with them.
-        let (silent, entries_needed, recovered_at) = (false, None, None);
-        let stored = StoredIdentity { id, address, silent, entries_needed, recovered_at, ..stored };
+        let (recovering, entries_needed, recovered_at) = (false, None, None);
+        let stored =
+            StoredIdentity { id, address, recovering, entries_needed, recovered_at, ..stored };
         stored.in_cluster(cluster).store(&*disk).map_err(failed)?;
         Ok(log)
     }

@@ -51,11 +51,11 @@ pub(crate) fn accept_loss(
     stored: &mut StoredIdentity,
     config: &Config,
 ) -> Result<(), NodeError> {
-    if !config.accept_loss || !stored.silent || !votes_alone(&members(disk)?.voters, stored) {
+    if !config.accept_loss || !stored.recovering || !votes_alone(&members(disk)?.voters, stored) {
         return Ok(());
     }
     tracing::warn!("this node continues without the lost entries (--accept-loss)");
-    *stored = StoredIdentity { silent: false, entries_needed: None, ..stored.clone() };
+    *stored = StoredIdentity { recovering: false, entries_needed: None, ..stored.clone() };
     stored.store(disk).map_err(crate::node::failed("node.toml"))
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn fall_silent(
     config: &Config,
     why: &str,
 ) -> Result<(), NodeError> {
-    if stored.silent {
+    if stored.recovering {
         return Ok(());
     }
     let Members { addresses, voters } = members(disk)?;
@@ -95,7 +95,7 @@ pub(crate) fn fall_silent(
         "{why}. This node neither votes nor acknowledges entries until a leader has removed its \
          vote. Then it catches up and can vote again{unless}"
     );
-    *stored = StoredIdentity { silent: true, ..stored.clone().with_entries_needed() };
+    *stored = StoredIdentity { recovering: true, ..stored.clone().with_entries_needed() };
     stored.store(disk).map_err(crate::node::failed("node.toml"))
 }
 
@@ -106,9 +106,9 @@ pub(crate) fn recall(disk: &dyn Disk, identity: &Identity) -> io::Result<()> {
         return Ok(());
     }
     let content = quire_disk::read_all(disk, PATH)?;
-    let (promises, sum) = content.split_at(content.len().saturating_sub(4));
-    match sum == crc32c::crc32c(promises).to_le_bytes() {
-        true => identity.promises().take_in(identity.node(), promises),
+    let (marks, sum) = content.split_at(content.len().saturating_sub(4));
+    match sum == crc32c::crc32c(marks).to_le_bytes() {
+        true => identity.promises().take_in(identity.node(), marks),
         false => tracing::warn!("the file {PATH:?} is damaged and ignored"),
     }
     Ok(())
@@ -128,16 +128,16 @@ pub(crate) async fn remember(
             _ = stopping.wait_for(|stopping| *stopping) => return,
             () = tokio::time::sleep(limits::PROMISES_EVERY) => {}
         }
-        let promises = identity.promises().encode(identity.node());
-        if promises.is_empty() || written.as_ref() == Some(&promises) {
+        let marks = identity.promises().encode(identity.node());
+        if marks.is_empty() || written.as_ref() == Some(&marks) {
             continue;
         }
-        let sum = crc32c::crc32c(&promises).to_le_bytes();
-        let (content, on) = ([&promises[..], &sum].concat(), disk.clone());
+        let sum = crc32c::crc32c(&marks).to_le_bytes();
+        let (content, on) = ([&marks[..], &sum].concat(), disk.clone());
         // `blocking` returns `None` if the node is stopping. Then no retry is needed.
         match executor.blocking(move || quire_disk::replace(&*on, PATH, &content)).await {
-            Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' promises"),
-            _ => written = Some(promises),
+            Some(Err(error)) => tracing::warn!(%error, "cannot store the voters' high-water marks"),
+            _ => written = Some(marks),
         }
     }
 }
@@ -159,7 +159,7 @@ mod tests {
     /// elect a second leader.
     #[test]
     fn a_listed_member_may_be_a_voter() {
-        let fall_silent = |others: &[u64], accept_loss, join| {
+        let begin = |others: &[u64], accept_loss, join| {
             let disk = FakeDisk::new();
             let log = Log::open(Arc::new(disk.clone()), Executor::Inline, LogOptions::default());
             let ids = others.iter().chain(&[1]);
@@ -170,22 +170,24 @@ mod tests {
             log.unwrap().append(vec![entry], Box::new(|written| written.unwrap()));
             let mut stored = StoredIdentity::new(1, "n:1").in_cluster(5);
             let config = Config { accept_loss, join, ..Config::default() };
-            fall_silent(&disk, &mut stored, &config, "its end is lost").map(|()| stored.silent)
+            fall_silent(&disk, &mut stored, &config, "its end is lost").map(|()| stored.recovering)
         };
-        assert!(fall_silent(&[2, 3], false, vec![]).unwrap());
-        assert!(fall_silent(&[], false, vec![]).unwrap_err().is_configuration());
+        assert!(begin(&[2, 3], false, vec![]).unwrap());
+        assert!(begin(&[], false, vec![]).unwrap_err().is_configuration());
         assert!(
-            fall_silent(&[2], true, vec![]).unwrap_err().is_configuration(),
+            begin(&[2], true, vec![]).unwrap_err().is_configuration(),
             "an operator has decided"
         );
         // The node must not ask for `--join` if the operator has given it.
-        assert!(fall_silent(&[], false, vec!["n:2".to_owned()]).unwrap());
+        assert!(begin(&[], false, vec!["n:2".to_owned()]).unwrap());
         // `--accept-loss` has no effect on a recovering node that does not know the voters.
         let disk = FakeDisk::new();
         let config = Config { accept_loss: true, ..Config::default() };
-        let mut stored =
-            StoredIdentity { silent: true, ..StoredIdentity::new(1, "n:1").with_entries_needed() };
+        let mut stored = StoredIdentity {
+            recovering: true,
+            ..StoredIdentity::new(1, "n:1").with_entries_needed()
+        };
         accept_loss(&disk, &mut stored, &config).unwrap();
-        assert!(stored.silent, "the voters are unknown");
+        assert!(stored.recovering, "the voters are unknown");
     }
 }

@@ -88,7 +88,7 @@ impl NodeStatus {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<NodeStatus, Malformed> {
-        let malformed = Malformed::expected("a founder's word");
+        let malformed = Malformed::expected("a founder's status");
         let mut reader = Reader::new(bytes);
         let standing = match reader.u8()? {
             0 => FoundingState::Empty,
@@ -139,18 +139,18 @@ impl Founding {
                 let answer = call.await;
                 let obstacle = answer.as_ref().err().and_then(obstacle);
                 let reply = answer.as_ref().ok().and_then(|answer| NodeStatus::decode(answer).ok());
-                let voice = trouble_of_call(answer.err())
+                let reachability = trouble_of_call(answer.err())
                     .map_or(Reachability::Answers, Reachability::Silent);
-                ((address.clone(), reply), (obstacle, (address, voice)))
+                ((address.clone(), reply), (obstacle, (address, reachability)))
             }
         };
-        let (answers, (obstacles, voices)): (Vec<_>, (Vec<_>, Vec<_>)) =
+        let (answers, (obstacles, reachabilities)): (Vec<_>, (Vec<_>, Vec<_>)) =
             join_all(others.map(ask)).await.into_iter().unzip();
 
         // If a cluster exists, this node joins it instead.
         let reply = || answers.iter().filter_map(|(_, reply)| reply.as_ref());
         let has_cluster = reply().any(|reply| reply.standing == FoundingState::Belongs);
-        self.member.note_founders(if has_cluster { Vec::new() } else { voices });
+        self.member.note_founders(if has_cluster { Vec::new() } else { reachabilities });
         if has_cluster {
             return Ok(());
         }
@@ -165,20 +165,20 @@ impl Founding {
                 list.join(", ")
             ));
         }
-        let silent = answers.iter().filter(|(_, reply)| reply.is_none());
-        let silent: Vec<&str> = silent.map(|(address, _)| address.as_str()).collect();
-        if !silent.is_empty() {
+        let unreachable = answers.iter().filter(|(_, reply)| reply.is_none());
+        let unreachable: Vec<&str> = unreachable.map(|(address, _)| address.as_str()).collect();
+        if !unreachable.is_empty() {
             let obstacle = obstacles.into_iter().flatten().next();
             return Err(format!(
                 "the new cluster begins when all of its nodes have answered; no answer yet from \
                  {}{}",
-                silent.join(", "),
+                unreachable.join(", "),
                 obstacle.map(|why| format!("; {why}")).unwrap_or_default()
             ));
         }
         if numbered(list).get(&id) != Some(here) {
             return Err(format!(
-                "the id of a founder is its place in `cluster`, but this node, {here}, has the id \
+                "the id of a founder is its position in `cluster`, but this node, {here}, has the id \
                  {id}: leave --id out, and start it with an empty directory"
             ));
         }
@@ -191,10 +191,10 @@ impl Founding {
         let cluster =
             if founded == 0 { self.member.env().random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
-        let word = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
+        let status = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
         let tell = |(address, _): &(String, _)| {
-            let (address, word) = (address.clone(), word.clone());
-            async move { network.call_address(0, &address, Question::Found, word, ANSWER_MAX).await }
+            let (address, status) = (address.clone(), status.clone());
+            async move { network.call_address(0, &address, Question::Found, status, ANSWER_MAX).await }
         };
         // A node that misses this message learns the cluster id in its own next attempt.
         join_all(answers.iter().map(tell)).await;

@@ -22,7 +22,7 @@ use crate::node::NodeError;
 /// Format number in `node.toml`, unless the node's state needs [`FORMAT_MORE`].
 const FORMAT: u32 = 1;
 
-/// Format number while `silent`, `entries_needed`, `old_members` or `recovered_at` is set. Earlier
+/// Format number while `recovering`, `entries_needed`, `old_members` or `recovered_at` is set. Earlier
 /// builds do not know these fields, and refuse this number.
 const FORMAT_MORE: u32 = 2;
 
@@ -48,8 +48,8 @@ pub struct StoredIdentity {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub joined: bool,
     /// True while the node may have forgotten votes or acknowledged entries.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub silent: bool,
+    #[serde(rename = "silent", default, skip_serializing_if = "std::ops::Not::not")]
+    pub recovering: bool,
     /// Number of log entries that the node must apply before it may campaign. Set while the node is
     /// new or has lost entries. `ENTRIES_NEEDED_UNKNOWN` until a leader has given the number.
     #[serde(rename = "lacks", default, skip_serializing_if = "Option::is_none")]
@@ -137,7 +137,7 @@ impl StoredIdentity {
 
     /// Writes `node.toml` durably.
     pub fn store(&self, disk: &dyn Disk) -> io::Result<()> {
-        let more = self.silent
+        let more = self.recovering
             || self.entries_needed.is_some()
             || self.recovered_at.is_some()
             || !self.old_members.is_empty();

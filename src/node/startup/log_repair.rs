@@ -69,8 +69,8 @@ pub(crate) async fn open_log(
                 (segment, offset, first_index, last_index)
             }
             Err(error @ (LogError::EndLost { .. } | LogError::EndDamaged { .. })) => {
-                let silent = silence::fall_silent(&**disk, stored, config, &error.to_string());
-                match silent {
+                let marked = silence::fall_silent(&**disk, stored, config, &error.to_string());
+                match marked {
                     // `fall_silent` returns a configuration error only if this node knows no other
                     // voter. Only then can `--accept-loss` start the node without the lost entries.
                     Err(alone) if alone.is_configuration() && !config.accept_loss => {
@@ -86,7 +86,7 @@ pub(crate) async fn open_log(
                             "{error}. This node continues without the lost entries (--accept-loss)"
                         );
                     }
-                    silent => silent?,
+                    marked => marked?,
                 }
                 log::forget_end(&**disk).map_err(crate::node::failed("the Raft log"))?;
                 continue;
@@ -95,18 +95,18 @@ pub(crate) async fn open_log(
         };
 
         // Damage in the middle of the log: repair it from this directory, or with entries of peers.
-        let place = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
-        tracing::warn!(first_index, last_index, "{place}");
+        let damage = format!("segment {segment:016x} of the Raft log is damaged at byte {offset}");
+        tracing::warn!(first_index, last_index, "{damage}");
         let repaired = match repair::examine(&**disk, segment, offset).map_err(failed)? {
             Examined::Done(repaired) => Ok(repaired),
             Examined::Needs(gap) => {
                 let peers = peers(&**disk, config, stored)?;
-                let repair = LogRepair { disk, gap: &gap, place, peers };
+                let repair = LogRepair { disk, gap: &gap, damage, peers };
                 lending(listener, tls, disk, config, stored, env, repair.run(stored, dialer))
                     .await?
             }
             Examined::Unprovable => {
-                Err(format!("{place}, and the lost entries cannot be reconstructed"))
+                Err(format!("{damage}, and the lost entries cannot be reconstructed"))
             }
         };
 
@@ -124,7 +124,7 @@ pub(crate) async fn open_log(
                 stored.others = peers(&**disk, config, stored)?.into_keys().collect();
                 stored.store(&**disk).map_err(crate::node::failed("node.toml"))?;
                 repair::set_aside(&**disk).map_err(crate::node::failed("the Raft log"))?;
-                stored.silent = false;
+                stored.recovering = false;
                 stored.store(&**disk).map_err(crate::node::failed("node.toml"))?;
                 continue;
             }
@@ -224,7 +224,7 @@ enum RepairAttempt {
 struct LogRepair<'a> {
     disk: &'a Arc<dyn Disk>,
     gap: &'a Gap,
-    place: String,
+    damage: String,
     /// Ids by address; 0 for an unknown id.
     peers: BTreeMap<String, NodeId>,
 }
@@ -245,21 +245,21 @@ impl LogRepair<'_> {
         }
         let mut waits_for = BTreeSet::new();
         loop {
-            let (mut silent, mut why) = (BTreeSet::new(), Vec::new());
+            let (mut unreachable, mut why) = (BTreeSet::new(), Vec::new());
             for (address, client) in &clients {
                 match self.ask(client).await? {
                     RepairAttempt::Repaired(repaired) => return Ok(Ok(repaired)),
                     RepairAttempt::CannotHelp => {}
                     RepairAttempt::NoAnswer(error) => {
-                        silent.insert((*address).clone());
+                        unreachable.insert((*address).clone());
                         why.push(format!("{address}: {error}"));
                     }
                 }
             }
-            if silent.is_empty() {
+            if unreachable.is_empty() {
                 return Ok(Err(self.why_not_repaired()));
             }
-            if waits_for != silent {
+            if waits_for != unreachable {
                 let (first, end) = (self.gap.needs().start, self.gap.needs().end);
                 let entries = format!("{first} to {}", end - 1);
                 tracing::warn!(
@@ -268,7 +268,7 @@ impl LogRepair<'_> {
                     "this node waits for a member that has the lost log entries; until then it \
                      neither votes nor accepts entries"
                 );
-                waits_for = silent;
+                waits_for = unreachable;
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -283,7 +283,7 @@ impl LogRepair<'_> {
                 format!("none of {} has them", asked.join(", "))
             }
         };
-        format!("{}, entries {start} to {} are lost, and {asked}", self.place, end - 1)
+        format!("{}, entries {start} to {} are lost, and {asked}", self.damage, end - 1)
     }
 
     async fn ask(&self, client: &CallClient) -> Result<RepairAttempt, NodeError> {

@@ -74,10 +74,10 @@ impl Registration {
         let mut listed = self.past().await == Past::Member;
         let mut leadership = self.member.watch_leadership();
         loop {
-            let is_silent = promises.is_silent();
+            let is_recovering = promises.is_silent();
             leadership.mark_unchanged();
-            if is_silent && let Err(error) = self.hooks.remember_silence(true).await {
-                tracing::warn!(%error, "cannot store in node.toml that this node is silent");
+            if is_recovering && let Err(error) = self.hooks.remember_silence(true).await {
+                tracing::warn!(%error, "cannot store in node.toml that this node is recovering");
             }
             let pause = match self.attempt().await {
                 Ok(()) => {
@@ -104,7 +104,7 @@ impl Registration {
             tokio::select! {
                 biased;
                 _ = stopping.wait_for(|stopping| *stopping) => return,
-                () = promises.wait_until_silent(), if !is_silent => {}
+                () = promises.wait_until_silent(), if !is_recovering => {}
                 () = self.catch_up(), if self.hooks.entries_needed().is_some() => {}
                 // A node that was just added may get a vote at once, and cannot campaign with it
                 // before the leader has answered.
@@ -269,7 +269,8 @@ impl Registration {
         let members = self.member.leadership().members;
         if members.iter().any(|member| member.votes() && member.id != self.id) {
             return Err(
-                "this silent node still leads: it waits until another voter takes over".to_owned()
+                "this recovering node still leads: it waits until another voter takes over"
+                    .to_owned(),
             );
         }
         let why = "this data directory is from a time when its node was the only voter, and the \
@@ -315,10 +316,10 @@ impl Registration {
     async fn past(&self) -> Past {
         let seen = self.member.has_applied(self.id).await;
         let empty = self.member.log().state().is_empty();
-        let is_silent = self.member.network().promises().is_silent();
+        let is_recovering = self.member.network().promises().is_silent();
         match (seen, self.hooks.has_joined(), empty) {
             (false, false, true) => Past::Fresh,
-            _ if is_silent => Past::Forgot,
+            _ if is_recovering => Past::Forgot,
             (false, false, false) => Past::Unknown,
             // A leader has said that this node is a member, but the log is empty. This can happen
             // while the node receives its first snapshot.

@@ -24,7 +24,7 @@ use crate::node::offline::Offline;
 /// A node that has answered.
 struct Answer {
     address: String,
-    is_stranger: bool,
+    is_foreign: bool,
     /// The identity that has asked. It has recorded what a node of another cluster said about this
     /// one.
     asker: Arc<Identity>,
@@ -44,26 +44,26 @@ pub(crate) async fn check(
         return Ok(());
     }
     let answers = ask(&known, stored, dialer).await;
-    let strangers: Vec<&Answer> = answers.iter().filter(|it| it.is_stranger).collect();
-    let Some(first) = strangers.first() else { return Ok(()) };
+    let foreign: Vec<&Answer> = answers.iter().filter(|it| it.is_foreign).collect();
+    let Some(first) = foreign.first() else { return Ok(()) };
 
-    strangers.iter().try_for_each(|it| check_not_ended(&**disk, stored, &it.asker))?;
-    if let Some(heir) = strangers.iter().find(|it| it.asker.other_clusters().has_met_heir()) {
+    foreign.iter().try_for_each(|it| check_not_ended(&**disk, stored, &it.asker))?;
+    if let Some(successor) = foreign.iter().find(|it| it.asker.other_clusters().has_met_heir()) {
         return Err(NodeError::Configuration(format!(
             "the data directory belongs to another cluster than {}, which was recovered or restored \
              from this one. If that cluster is the one to go on, move the directory away, and start \
              with an empty one. Otherwise stop that node",
-            heir.address
+            successor.address
         )));
     }
-    if strangers.len() == answers.len() && is_misplaced(disk, &known, stored, dialer).await {
+    if foreign.len() == answers.len() && is_misplaced(disk, &known, stored, dialer).await {
         return Err(NodeError::Configuration(format!(
             "the data directory belongs to another cluster than {}, which is none of its members: \
              correct --dir, --join or --cluster",
             first.address
         )));
     }
-    for Answer { address, .. } in strangers {
+    for Answer { address, .. } in foreign {
         tracing::warn!("{address} belongs to another cluster: this node goes on without it");
     }
     Ok(())
@@ -82,7 +82,7 @@ async fn is_misplaced(
     let others: Vec<String> = others.map(|it| for_members(&it.address).to_owned()).collect();
     !listed.is_empty()
         && !others.iter().any(|address| known.contains(address))
-        && ask(&others, stored, dialer).await.iter().all(|it| it.is_stranger)
+        && ask(&others, stored, dialer).await.iter().all(|it| it.is_foreign)
 }
 
 /// Waits only a moment for answers, because members may be starting too.
@@ -90,12 +90,12 @@ async fn ask(addresses: &[String], stored: &StoredIdentity, dialer: &Arc<dyn Dia
     let ask = |address: &String| {
         let (address, asker) = (address.clone(), Identity::new(stored.id, stored.cluster_id()));
         async move {
-            let is_stranger = match connect(dialer, &asker, 0, &address, Channel::Requests).await {
+            let is_foreign = match connect(dialer, &asker, 0, &address, Channel::Requests).await {
                 Ok(_) => false,
                 Err(ConnectError::WrongCluster { .. }) => true,
                 Err(_) => return None,
             };
-            Some(Answer { address, is_stranger, asker })
+            Some(Answer { address, is_foreign, asker })
         }
     };
     let asked: FuturesUnordered<_> = addresses.iter().map(ask).collect();

@@ -232,7 +232,7 @@ impl Verification {
         match self.hooks.remember_silence(true).await {
             Ok(()) => self.promises().fall_silent(),
             Err(error) => {
-                tracing::warn!(%error, "cannot store in node.toml that this node is silent")
+                tracing::warn!(%error, "cannot store in node.toml that this node is recovering")
             }
         }
     }

@@ -17,21 +17,21 @@ pub struct Retries {
     begun: Instant,
     timeout: Duration,
     failures: u32,
-    is_in_doubt: bool,
+    may_have_committed: bool,
 }
 
 impl Retries {
     /// Begins a call. No attempt begins after `timeout`.
     pub fn new(timeout: Duration) -> Retries {
-        Retries { begun: Instant::now(), timeout, failures: 0, is_in_doubt: false }
+        Retries { begun: Instant::now(), timeout, failures: 0, may_have_committed: false }
     }
 
     /// Pauses if the call should be tried again. Otherwise returns the error for the caller.
     pub async fn after(&mut self, error: DbError) -> Result<(), DbError> {
         self.failures += 1;
-        self.is_in_doubt |= error.fate() == Fate::OutcomeUnknown;
+        self.may_have_committed |= error.fate() == Fate::OutcomeUnknown;
         // A statement has run, so the database did not know the id.
-        self.is_in_doubt &= error.statement().is_none();
+        self.may_have_committed &= error.statement().is_none();
         let pause = Backoff::SHORT.pause(self.failures);
         if error.fate() != Fate::Reject && self.begun.elapsed() + pause < self.timeout {
             tracing::debug!(%error, "a call is repeated");
@@ -40,7 +40,7 @@ impl Retries {
         }
         Err(match error {
             DbError::OutcomeUnknown(_) => error,
-            _ if self.is_in_doubt => DbError::OutcomeUnknown(error.to_string()),
+            _ if self.may_have_committed => DbError::OutcomeUnknown(error.to_string()),
             _ => error,
         })
     }

@@ -202,7 +202,7 @@ impl Place {
 }
 
 pub(super) struct Save {
-    place: Place,
+    named: Place,
     from: Position,
     to: Position,
     state: Option<Bytes>,
@@ -211,7 +211,7 @@ pub(super) struct Save {
 }
 
 impl Save {
-    pub(super) fn parse(place: Place, body: &[u8]) -> Result<Save, Refusal> {
+    pub(super) fn parse(named: Place, body: &[u8]) -> Result<Save, Refusal> {
         let body: SaveBody = json::parse(body)?;
         let (from, to) = (json::position(&body.from)?, json::position(&body.to)?);
         let effects = body.sql.into_iter().flatten().map(StatementBody::into_statement);
@@ -223,18 +223,18 @@ impl Save {
         }
         let state = body.state.map(|state| Bytes::copy_from_slice(state.get().as_bytes()));
         let fence = body.fence.map(|token| token.parse::<Fence>()).transpose()?;
-        Ok(Save { place, from, to, state, fence, effects })
+        Ok(Save { named, from, to, state, fence, effects })
     }
 
     pub(super) async fn run(self, db: Arc<dyn Database>, id: &WriteId) -> Result<String, Refusal> {
-        let Save { place, from, to, state, fence, effects } = self;
-        let feed = place.open(&db).await?;
+        let Save { named, from, to, state, fence, effects } = self;
+        let feed = named.open(&db).await?;
         // A checkpoint may move back from a lost event, but not on into a new log. Staying in
         // place counts as going on: an idle consumer does that, and it would record the new log.
         let goes_on = to.number() >= from.number();
         let is_checked_by_mark = feed.is_some() && if_marked(from).is_some();
         if !is_checked_by_mark && goes_on {
-            place.check_not_dropped(&db, from).await?;
+            named.check_not_dropped(&db, from).await?;
         }
 
         let mut statements = Vec::new();
@@ -242,23 +242,23 @@ impl Save {
         if let Some(feed) = &feed {
             for position in if_marked(from).into_iter().chain([to]) {
                 let check = feed.check(position).await;
-                statements.push(check.map_err(|error| place.refuse(error, position))?);
+                statements.push(check.map_err(|error| named.refuse(error, position))?);
                 in_log.push(position);
             }
         }
         statements.extend(fence.map(|fence| fence.check(db.dialect())));
         let (checks, progress) = (statements.len(), Progress { position: to.number(), state });
-        statements.extend(if_marked(from).map(|from| place.check_mark(from)));
-        statements.extend(place.checkpoint.statements(db.dialect(), from.number(), progress)?);
-        statements.push(place.save_mark(to));
+        statements.extend(if_marked(from).map(|from| named.check_mark(from)));
+        statements.extend(named.checkpoint.statements(db.dialect(), from.number(), progress)?);
+        statements.push(named.save_mark(to));
         let own_statements = statements.len();
         statements.extend(effects);
         let failed = match db.write(id, statements.into()).await {
             Ok(_) => {
                 let log_id = feed.map_or(0, |feed| feed.log().id());
                 // The save is committed, so it must not fail. The next one records the log again.
-                if let Err(error) = place.note_log(&*db, log_id, to).await {
-                    tracing::debug!(%error, "the log of a checkpoint was not noted");
+                if let Err(error) = named.note_log(&*db, log_id, to).await {
+                    tracing::debug!(%error, "the log of a checkpoint was not recorded");
                 }
                 return Ok(json::EMPTY.to_owned());
             }
@@ -268,7 +268,7 @@ impl Save {
         Err(match feed {
             Some(feed) if failed < in_log.len() => {
                 let lost = in_log[failed];
-                place.refuse(Refusal::rewound(lost.number(), feed.head().await?.number()), lost)
+                named.refuse(Refusal::rewound(lost.number(), feed.head().await?.number()), lost)
             }
             _ if failed < checks => Refusal::fenced(),
             _ if failed < own_statements => {

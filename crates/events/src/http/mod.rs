@@ -105,8 +105,8 @@ impl Call {
 
     /// `PUT checkpoints/NAME`.
     pub fn save_checkpoint(name: &str, query: &str, body: &[u8]) -> Result<Call, Refusal> {
-        let place = Place::parse(unreserved(name)?, Options(query))?;
-        Ok(Call(Request::SaveCheckpoint(Save::parse(place, body)?)))
+        let named = Place::parse(unreserved(name)?, Options(query))?;
+        Ok(Call(Request::SaveCheckpoint(Save::parse(named, body)?)))
     }
 
     /// `DELETE checkpoints/NAME`.
@@ -153,9 +153,9 @@ impl Call {
             Request::ListCheckpoints(from, limit) => {
                 json::to_text(&lags::list(db, from, limit).await?)
             }
-            Request::LoadCheckpoint(place) => place.load(db).await?,
+            Request::LoadCheckpoint(named) => named.load(db).await?,
             Request::SaveCheckpoint(save) => save.run(db, &id).await?,
-            Request::RemoveCheckpoint(place) => place.remove(&*db, &id).await?,
+            Request::RemoveCheckpoint(named) => named.remove(&*db, &id).await?,
             Request::ListLeases => leases::list(&*db).await?,
             Request::ChangeLease(change) => change.run(&*db, &id).await?,
         };

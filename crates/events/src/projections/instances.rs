@@ -139,18 +139,18 @@ impl Presence {
     /// Keeps the own row, and removes those of dead projectors.
     pub(super) async fn stay(&self) -> Infallible {
         let LeaseOptions { ttl, clock } = &self.options;
-        let mut silences = BTreeMap::new();
+        let mut heartbeats = BTreeMap::new();
         loop {
             clock.sleep_until(clock.monotonic() + *ttl / LOOKS_PER_TTL).await;
-            if let Err(error) = self.tend(&mut silences).await {
+            if let Err(error) = self.tend(&mut heartbeats).await {
                 tracing::debug!(%error, projection = self.projection, "a projector cannot see the others");
                 // The others could not reach the database either.
-                silences.clear();
+                heartbeats.clear();
             }
         }
     }
 
-    async fn tend(&self, silences: &mut BTreeMap<String, Silence>) -> Result<(), DbError> {
+    async fn tend(&self, heartbeats: &mut BTreeMap<String, Silence>) -> Result<(), DbError> {
         let all = self.look().await?;
         let others: Vec<_> = all.iter().filter(|other| other.types != self.types).collect();
         if others.is_empty() && all.iter().any(|row| row.id == self.id) {
@@ -160,7 +160,7 @@ impl Presence {
         // The time without a heartbeat is counted in rounds, not by the clock. So this projector's
         // own wait for the database does not make another one look dead.
         let mut statements = self.beat();
-        let before = std::mem::take(silences);
+        let before = std::mem::take(heartbeats);
         for other in others {
             let length = match before.get(&other.id) {
                 Some(last) if last.beats == other.beats => {
@@ -171,7 +171,7 @@ impl Presence {
             if length >= other.ttl {
                 statements.push(self.remove(other));
             }
-            silences.insert(other.id.clone(), Silence { beats: other.beats, length });
+            heartbeats.insert(other.id.clone(), Silence { beats: other.beats, length });
         }
         self.write(statements).await
     }

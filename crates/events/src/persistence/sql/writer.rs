@@ -50,9 +50,9 @@ impl Target for Writer {
         // this store.
         let mut batch = Batch::from(self.fence.check(*dialect));
         let written = self.written.as_ref().map_or(0, |it| it.load(Ordering::Relaxed));
-        batch
-            .statements
-            .extend((written > 0).then(|| log.check_position(Position::unmarked(written))));
+        if written > 0 {
+            batch.statements.push(log.check_position(Position::unmarked(written)));
+        }
         let checks = batch.statements.len();
 
         if events > 0 {
@@ -82,7 +82,9 @@ impl Target for Writer {
         })?;
 
         let next = if events == 0 { 0 } else { Done::number(&done, checks + 1)? };
-        self.written.iter().for_each(|it| _ = it.fetch_max(next, Ordering::Relaxed));
+        if let Some(written) = &self.written {
+            written.fetch_max(next, Ordering::Relaxed);
+        }
         let mut offsets = next.saturating_sub(events)..next;
         let result = |operations: &Vec<Operation>| {
             let ids = operations.iter().filter_map(event_id).cloned();

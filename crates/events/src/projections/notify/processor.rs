@@ -70,7 +70,7 @@ impl ProjectionNotificationProcessor {
         metrics: Arc<dyn Metrics>,
     ) -> Result<ProjectionNotificationProcessor, Error> {
         if workers == 0 {
-            return Err(Error::Invalid("queueProcessors must be greater then zero".to_owned()));
+            return Err(Error::Invalid("workers must be greater than zero".to_owned()));
         }
         Ok(ProjectionNotificationProcessor { workers, queue, metrics })
     }
