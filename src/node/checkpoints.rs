@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::memory_limit::OverlayLimits;
 use crate::member::{Concern, Failure, Member};
@@ -113,10 +114,8 @@ pub(crate) async fn keep(
     let mut checkpointed = member.env().clock.monotonic();
     let mut last_attempt = checkpointed;
     loop {
-        tokio::select! {
-            biased;
-            _ = stopping.wait_for(|stop| *stop) => return,
-            () = tokio::time::sleep(POLL_INTERVAL) => {}
+        if timeout(POLL_INTERVAL, stopping.wait_for(|stop| *stop)).await.is_ok() {
+            return;
         }
 
         // The allocator does not return freed memory to the system by itself. This task returns it

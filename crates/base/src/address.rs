@@ -61,11 +61,10 @@ pub fn check(address: &str) -> Result<(), String> {
 
 /// Checks an address that only an application understands. A blank would make it two addresses.
 pub fn check_opaque(address: &str) -> Result<(), String> {
-    match (1..=ADDRESS_BYTES_MAX).contains(&address.len()) && !address.contains(char::is_whitespace)
-    {
-        true => Ok(()),
-        false => Err(format!("an address has 1 to {ADDRESS_BYTES_MAX} bytes, and no blank")),
+    if !(1..=ADDRESS_BYTES_MAX).contains(&address.len()) || address.contains(char::is_whitespace) {
+        return Err(format!("an address has 1 to {ADDRESS_BYTES_MAX} bytes, and no blank"));
     }
+    Ok(())
 }
 
 /// True when the address means all addresses of a machine, as in `0.0.0.0:9001`.

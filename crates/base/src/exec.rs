@@ -45,11 +45,7 @@ impl Executor {
     ///
     /// The system cannot start a thread.
     pub fn lane(self, name: &str, handler: impl FnMut() + Send + 'static) -> io::Result<Lane> {
-        let shared = Arc::new(Shared {
-            state: Mutex::new(LaneState { poked: false, running: false, stop: false }),
-            wake: Condvar::new(),
-            inline: Mutex::new(None),
-        });
+        let shared = Arc::<Shared>::default();
         let thread = match self {
             Executor::Inline => {
                 *shared.inline.lock() = Some(Box::new(handler) as Box<dyn FnMut() + Send>);
@@ -117,12 +113,14 @@ fn start_blocking<T: Send + 'static>(
     running
 }
 
+#[derive(Default)]
 struct LaneState {
     poked: bool,
     running: bool,
     stop: bool,
 }
 
+#[derive(Default)]
 struct Shared {
     state: Mutex<LaneState>,
     wake: Condvar,

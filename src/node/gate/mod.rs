@@ -260,10 +260,8 @@ impl NodeGate {
     /// Waits until the database has another id than `checked_id`.
     async fn wait_replaced(&self, checked_id: &OnceLock<DatabaseId>) {
         loop {
-            if self
-                .store()
-                .is_some_and(|store| *checked_id.get_or_init(|| store.id()) != store.id())
-            {
+            let id = self.store().map(|store| store.id());
+            if id.is_some_and(|id| *checked_id.get_or_init(|| id) != id) {
                 return;
             }
             tokio::time::sleep(LOOK_MIN).await;

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::member::Member;
 use crate::raft::calls::{CallClient, CallError};
@@ -76,7 +77,7 @@ pub(crate) async fn ask(addresses: &[String], identity: &Arc<Identity>, dialer: 
         tokio::spawn(async move { drop(connecting.await) })
     };
     let answers = futures::future::join_all(addresses.iter().map(ask));
-    let _ = tokio::time::timeout(limits::JOIN_CHECK_MAX, answers).await;
+    let _ = timeout(limits::JOIN_CHECK_MAX, answers).await;
 }
 
 /// Stops this node when a recovered node refuses it as a member of an ended cluster.
@@ -109,10 +110,8 @@ pub(crate) async fn tell(
                                         was notified");
             }
         }
-        tokio::select! {
-            biased;
-            _ = stopping.wait_for(|stopping| *stopping) => return,
-            () = tokio::time::sleep(CALL_EVERY) => {}
+        if timeout(CALL_EVERY, stopping.wait_for(|stop| *stop)).await.is_ok() {
+            return;
         }
     }
 }

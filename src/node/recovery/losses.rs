@@ -63,10 +63,10 @@ pub(super) fn unmark(disk: &dyn Disk) -> io::Result<()> {
 }
 
 pub(crate) fn refuse_marked(disk: &dyn Disk) -> Result<(), NodeError> {
-    match disk.exists(MARK).map_err(failed(MARK))? {
-        true => Err(NodeError::Configuration(HOLDS.to_owned())),
-        false => Ok(()),
+    if disk.exists(MARK).map_err(failed(MARK))? {
+        return Err(NodeError::Configuration(HOLDS.to_owned()));
     }
+    Ok(())
 }
 
 /// Reads the stored spans. A damaged file is ignored.

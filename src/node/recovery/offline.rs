@@ -63,7 +63,7 @@ impl Offline {
 
     /// Reads the data directory on `disk`.
     pub fn look_at(disk: Arc<dyn Disk>) -> Result<Offline, NodeError> {
-        let stored = StoredIdentity::load(&*disk)?.unwrap_or(StoredIdentity::new(0, ""));
+        let stored = StoredIdentity::load(&*disk)?.unwrap_or_default();
         if stored.cluster_id() == 0 {
             return Err(failed("it has never been a member of a cluster"));
         }

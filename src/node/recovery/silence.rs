@@ -11,6 +11,7 @@ use std::io;
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use crate::raft::connection::Identity;
 use crate::raft::membership::Members;
@@ -123,10 +124,8 @@ pub(crate) async fn remember(
 ) {
     let mut written = None;
     loop {
-        tokio::select! {
-            biased;
-            _ = stopping.wait_for(|stopping| *stopping) => return,
-            () = tokio::time::sleep(limits::PROMISES_EVERY) => {}
+        if timeout(limits::PROMISES_EVERY, stopping.wait_for(|stop| *stop)).await.is_ok() {
+            return;
         }
         let marks = identity.promises().encode(identity.node());
         if marks.is_empty() || written.as_ref() == Some(&marks) {

@@ -178,8 +178,8 @@ impl Founding {
         }
         if numbered(list).get(&id) != Some(here) {
             return Err(format!(
-                "the id of a founder is its position in `cluster`, but this node, {here}, has the id \
-                 {id}: leave --id out, and start it with an empty directory"
+                "the id of a founder is its position in `cluster`, but this node, {here}, has the \
+                 id {id}: leave --id out, and start it with an empty directory"
             ));
         }
 
@@ -192,12 +192,11 @@ impl Founding {
             if founded == 0 { self.member.env().random.next_u64().max(1) } else { founded };
         self.enter(cluster).await?;
         let status = NodeStatus { standing: FoundingState::Founds, cluster, ..own }.encode();
-        let tell = |(address, _): &(String, _)| {
-            let (address, status) = (address.clone(), status.clone());
-            async move { network.call_address(0, &address, Question::Found, status, ANSWER_MAX).await }
-        };
+        let tell = answers.iter().map(|(address, _)| {
+            network.call_address(0, address, Question::Found, status.clone(), ANSWER_MAX)
+        });
         // A node that misses this message learns the cluster id in its own next attempt.
-        join_all(answers.iter().map(tell)).await;
+        join_all(tell).await;
         self.member.core().begin_cluster(&numbered(list)).await?;
         tracing::info!(cluster = format!("{cluster:016x}"), "the cluster is founded");
         Ok(())

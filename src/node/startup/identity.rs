@@ -22,8 +22,8 @@ use crate::node::NodeError;
 /// Format number in `node.toml`, unless the node's state needs [`FORMAT_MORE`].
 const FORMAT: u32 = 1;
 
-/// Format number while `recovering`, `entries_needed`, `old_members` or `recovered_at` is set. Earlier
-/// builds do not know these fields, and refuse this number.
+/// Format number while `recovering`, `entries_needed`, `old_members` or `recovered_at` is set.
+/// Earlier builds do not know these fields, and refuse this number.
 const FORMAT_MORE: u32 = 2;
 
 /// Value of `entries_needed` until a leader gives the number. This is TOML's largest integer.

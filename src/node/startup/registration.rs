@@ -90,11 +90,10 @@ impl Registration {
                 }
                 Err(what) => {
                     if said != what {
-                        match listed {
-                            true => {
-                                tracing::info!(%what, "waiting for a leader that lists this node")
-                            }
-                            false => tracing::info!(%what, "waiting to join"),
+                        if listed {
+                            tracing::info!(%what, "waiting for a leader that lists this node");
+                        } else {
+                            tracing::info!(%what, "waiting to join");
                         }
                         said = what;
                     }
