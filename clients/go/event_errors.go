@@ -84,13 +84,13 @@ var uniqueCodes = map[string]int{
 	"SQLITE_CONSTRAINT_ROWID":      2579,
 }
 
-// leavesDoubt reports whether the request may have been executed. Even a proxy's 503 allows that.
-func (e *EventError) leavesDoubt() bool {
+// mayHaveRun reports whether the request may have been executed. Even a proxy's 503 allows that.
+func (e *EventError) mayHaveRun() bool {
 	return e.Status == http.StatusGatewayTimeout || e.Status >= 500 && e.Code == ""
 }
 
 func (e *EventError) isTemporary() bool {
-	return e.leavesDoubt() || e.Status == http.StatusServiceUnavailable ||
+	return e.mayHaveRun() || e.Status == http.StatusServiceUnavailable ||
 		e.Status == http.StatusRequestTimeout
 }
 

@@ -40,7 +40,7 @@ func (e *Events) Close() error {
 	return nil
 }
 
-// Position is the place after an event, such as "42-9f3a61c07be2d415". Store the whole text: with
+// Position is the point after an event, such as "42-9f3a61c07be2d415". Store the whole text: with
 // its second part, the node notices a restore that has lost the event. The empty text means Start.
 type Position string
 

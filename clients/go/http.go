@@ -23,8 +23,8 @@ import (
 
 const (
 	eventStream = "text/event-stream"
-	// A stream has a comment every 15 s. After this silence its connection is dead.
-	streamSilenceMax = 45 * time.Second
+	// A stream has a comment every 15 s. If it is idle this long, its connection is dead.
+	streamIdleMax = 45 * time.Second
 	// Largest part of a refusal that the client reads.
 	refusalBytesMax = 64 << 10
 )
@@ -195,7 +195,7 @@ func (e *Events) newRequest(ctx context.Context, m *member, c *httpCall) (*http.
 	return request, nil
 }
 
-// attempt sends the request to one member, and notes whether its outcome is in doubt.
+// attempt sends the request to one member, and records whether its outcome is in doubt.
 func (e *Events) attempt(ctx context.Context, m *member, c *httpCall) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -215,7 +215,7 @@ func (e *Events) attempt(ctx context.Context, m *member, c *httpCall) error {
 		}
 	}()
 	if c.follows {
-		body.limit = time.AfterFunc(streamSilenceMax, cancel)
+		body.limit = time.AfterFunc(streamIdleMax, cancel)
 		defer body.limit.Stop()
 	}
 
@@ -225,7 +225,7 @@ func (e *Events) attempt(ctx context.Context, m *member, c *httpCall) error {
 		defer response.Body.Close()
 		body.reader = response.Body
 		if refusal := readRefusal(response, body); refusal != nil {
-			err, refused = refusal, !refusal.leavesDoubt()
+			err, refused = refusal, !refusal.mayHaveRun()
 		} else {
 			err = c.read(body)
 		}
@@ -268,7 +268,7 @@ func readRefusal(response *http.Response, body io.Reader) *EventError {
 type watchedBody struct {
 	reader  io.Reader
 	waiting atomic.Pointer[time.Time] // nil while the caller works.
-	limit   *time.Timer               // Ends a silent stream. nil for other answers.
+	limit   *time.Timer               // Ends an idle stream. nil for other answers.
 }
 
 func (b *watchedBody) beginWait() {
@@ -287,7 +287,7 @@ func (b *watchedBody) Read(into []byte) (int, error) {
 	b.beginWait()
 	defer b.waiting.Store(nil)
 	if b.limit != nil {
-		b.limit.Reset(streamSilenceMax)
+		b.limit.Reset(streamIdleMax)
 		defer b.limit.Stop()
 	}
 	return b.reader.Read(into)

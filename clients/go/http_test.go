@@ -245,7 +245,7 @@ func TestWriteLeavesAMemberThatIsCutOff(t *testing.T) {
 	}
 }
 
-func TestRefusalOfAProxyEndsNoDoubt(t *testing.T) {
+func TestRefusalOfAProxyLeavesTheOutcomeUnknown(t *testing.T) {
 	_, events := newScript(t, reply(503, "", ""), reply(400, "", ""))
 	_, err := events.Log("l").Append(context.Background(), NewEvent{Type: "A"})
 	if !errors.Is(err, ErrOutcomeUnknown) {

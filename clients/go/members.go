@@ -136,7 +136,7 @@ func (ms *members) first(ctx context.Context, passes func(*member) bool) *member
 func (ms *members) newVote() *vote { return newVote(len(ms.all), &ms.cluster) }
 
 // findLeader also reports whether a member has not answered in time. The vote may outlast it.
-func (ms *members) findLeader(ctx context.Context, v *vote) (leader *member, silent bool) {
+func (ms *members) findLeader(ctx context.Context, v *vote) (leader *member, unresponsive bool) {
 	ctx, cancel := context.WithTimeout(ctx, headStart)
 	defer cancel()
 	leader = ms.first(ctx, func(m *member) bool {
@@ -158,11 +158,11 @@ func (ms *members) choose(ctx context.Context) (*member, error) {
 	if m := ms.takeCurrent(); m != nil {
 		return m, nil
 	}
-	// A silent member may be a frozen leader. Then wait for the election.
+	// An unresponsive member may be a frozen leader. Then wait for the election.
 	began, v := time.Now(), ms.newVote()
-	m, silent := ms.findLeader(ctx, v)
-	for m == nil && silent && ctx.Err() == nil && time.Since(began) < probeTimeout {
-		m, silent = ms.findLeader(ctx, ms.newVote())
+	m, unresponsive := ms.findLeader(ctx, v)
+	for m == nil && unresponsive && ctx.Err() == nil && time.Since(began) < probeTimeout {
+		m, unresponsive = ms.findLeader(ctx, ms.newVote())
 	}
 	if m == nil {
 		if _, err := v.wait(ctx); errors.Is(err, errTie) {
@@ -208,16 +208,16 @@ func (ms *members) forget(m *member) {
 // isFrozen reports whether another member answers on a new connection, and this one does not.
 // A member that is not ready while another one leads counts as frozen too. It may be cut off, and
 // then holds a request for seconds while it waits for a leader.
-func (ms *members) isFrozen(silent *member) bool {
+func (ms *members) isFrozen(unresponsive *member) bool {
 	var isUnready atomic.Bool
 	serves := func(ctx context.Context) bool {
-		status, _ := silent.get(ctx, silent.fresh, "/readyz")
+		status, _ := unresponsive.get(ctx, unresponsive.fresh, "/readyz")
 		isUnready.Store(status == http.StatusServiceUnavailable)
 		return status != 0 && !isUnready.Load()
 	}
 	anotherServes := func(ctx context.Context) bool {
 		return nil != ms.first(ctx, func(m *member) bool {
-			if m == silent {
+			if m == unresponsive {
 				return false
 			}
 			status, cluster := m.get(ctx, m.fresh, "/readyz?leader")
@@ -225,5 +225,6 @@ func (ms *members) isFrozen(silent *member) bool {
 			return serves && clusterID(ms.cluster.Load()).admits(cluster)
 		})
 	}
-	return isOvertaken(headStartAfter(time.Duration(silent.dialTime.Load())), serves, anotherServes)
+	dialTime := time.Duration(unresponsive.dialTime.Load())
+	return isOvertaken(headStartAfter(dialTime), serves, anotherServes)
 }

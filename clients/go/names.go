@@ -119,7 +119,7 @@ func resolveAddress(ctx context.Context, address string) (targets []string, err 
 	return targets, err
 }
 
-// dialAny tries the targets in their order, but does not wait for a silent one.
+// dialAny tries the targets in their order, but does not wait for an unresponsive one.
 func dialAny(ctx context.Context, targets []string) (net.Conn, error) {
 	if len(targets) == 1 {
 		return new(net.Dialer).DialContext(ctx, networkOf(targets[0]), targets[0])

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// Wait for silent addresses that could only cause a tie, or a change of the client's cluster.
+	// Wait for missing answers that could only cause a tie, or a change of the client's cluster.
 	shortWait = 200 * time.Millisecond
-	// Wait for silent addresses that could outvote the others, as a distant cluster does a near one.
+	// Wait for missing answers that could outvote the others, as a distant cluster does a near one.
 	longWait = time.Second
 )
 
@@ -39,24 +39,24 @@ type vote struct {
 	chosen  *atomic.Uint64 // The client's cluster. It stays if no address votes.
 	decided chan struct{}
 
-	mutex   sync.Mutex
-	silent  int
-	votes   map[clusterID][]string
-	heardAt time.Time // Of the first answer.
-	isOver  bool
-	cluster clusterID
-	err     error
+	mutex      sync.Mutex
+	unanswered int
+	votes      map[clusterID][]string
+	heardAt    time.Time // Of the first answer.
+	isOver     bool
+	cluster    clusterID
+	err        error
 }
 
 func newVote(addresses int, chosen *atomic.Uint64) *vote {
 	votes := map[clusterID][]string{}
-	return &vote{chosen: chosen, decided: make(chan struct{}), silent: addresses, votes: votes}
+	return &vote{chosen: chosen, decided: make(chan struct{}), unanswered: addresses, votes: votes}
 }
 
 // cast counts an address that has answered or failed.
 func (v *vote) cast(address string, cluster clusterID, hasAnswered bool) {
 	v.mutex.Lock()
-	v.silent--
+	v.unanswered--
 	if cluster != 0 {
 		v.votes[cluster] = append(v.votes[cluster], address)
 	}
@@ -81,10 +81,10 @@ func (v *vote) count() (until time.Time) {
 		}
 	}
 	lead, wait := first-second, longWait
-	if lead == v.silent || best == last {
+	if lead == v.unanswered || best == last {
 		wait = shortWait
 	}
-	isTied, isOpen := lead == 0 && first > 0, v.silent > 0 && lead <= v.silent
+	isTied, isOpen := lead == 0 && first > 0, v.unanswered > 0 && lead <= v.unanswered
 	switch {
 	case v.isOver, isOpen && (isTied || v.heardAt.IsZero()):
 		return time.Time{}

@@ -12,7 +12,7 @@ import { Sql } from "./sql.mjs";
  * @property {AbortSignal} signal Ends when the user leaves the page.
  * @property {Caller} caller
  * @property {string} database Empty if the user may read none.
- * @property {URLSearchParams} place The URL's fragment.
+ * @property {URLSearchParams} params The parameters in the URL's fragment.
  */
 
 /**

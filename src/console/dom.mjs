@@ -1,7 +1,7 @@
 // Builds elements. A string always becomes text, never HTML.
 
 /** @typedef {Node | string} Child */
-/** @typedef {Record<string, string> | URLSearchParams} Place The fragment of a URL of the console. */
+/** @typedef {Record<string, string> | URLSearchParams} UrlParams The fragment of a console URL. */
 
 /** Time for which a success is announced. A failure stays until it is closed. */
 const ANNOUNCED_MS = 8000;
@@ -56,23 +56,23 @@ export const warning = (text) => note(text, "notice");
 /**
  * Links to a page of the console.
  * @param {Child} content
- * @param {Place} place
+ * @param {UrlParams} params
  * @param {Partial<HTMLAnchorElement>} properties
  */
-export function link(content, place, properties = {}) {
-  return element("a", { href: `#${new URLSearchParams(place)}`, ...properties }, content);
+export function link(content, params, properties = {}) {
+  return element("a", { href: `#${new URLSearchParams(params)}`, ...properties }, content);
 }
 
-/** @type {(text: string, place: Place, isCurrent: boolean) => HTMLElement} */
-export const menuLink = (text, place, isCurrent) =>
-  link(text, place, { id: `to-${new URLSearchParams(place)}`, ariaCurrent: isCurrent ? "page" : null });
+/** @type {(text: string, params: UrlParams, isCurrent: boolean) => HTMLElement} */
+export const menuLink = (text, params, isCurrent) =>
+  link(text, params, { id: `to-${new URLSearchParams(params)}`, ariaCurrent: isCurrent ? "page" : null });
 
 /** Builds the page again. */
 export const reload = () => dispatchEvent(new HashChangeEvent("hashchange"));
 
-/** @param {Place} place */
-export function go(place) {
-  const hash = `#${new URLSearchParams(place)}`;
+/** @param {UrlParams} params */
+export function go(params) {
+  const hash = `#${new URLSearchParams(params)}`;
   if (hash === location.hash) reload();
   else location.hash = hash;
 }

@@ -39,8 +39,8 @@ function lagOf({ lag, status }) {
 }
 
 /** @param {Page} page */
-async function overview({ main, database, place, signal }) {
-  const options = new URLSearchParams([...place].filter(([name]) => name.startsWith("after")));
+async function overview({ main, database, params, signal }) {
+  const options = new URLSearchParams([...params].filter(([name]) => name.startsWith("after")));
   /** @type {[{ logs: { kind: string, name: string, head: number }[] }, { checkpoints: Checkpoint[], next: object | null }]} */
   const [{ logs }, { checkpoints, next }] = await Promise.all([
     json(`${pathOf(database)}/logs`, { signal }),
@@ -70,12 +70,12 @@ async function overview({ main, database, place, signal }) {
  * @param {Page} page
  * @param {string} log
  */
-async function newest({ main, database, place, signal }, log) {
-  const kind = place.get("kind") ?? "log";
+async function newest({ main, database, params, signal }, log) {
+  const kind = params.get("kind") ?? "log";
   const options = new URLSearchParams({
     kind,
     order: "desc",
-    before: place.get("before") ?? "now",
+    before: params.get("before") ?? "now",
     limit: String(PAGE_EVENTS),
   });
   const response = await call(`${pathOf(database)}/logs/${encodeURIComponent(log)}?${options}`, { signal });
@@ -102,6 +102,6 @@ async function newest({ main, database, place, signal }, log) {
 
 /** @param {Page} page */
 export function events(page) {
-  const log = page.place.get("log");
+  const log = page.params.get("log");
   return log === null ? overview(page) : newest(page, log);
 }

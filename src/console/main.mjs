@@ -141,23 +141,23 @@ async function build(header, main, signal) {
   document.title = "Quire";
   if (needsToken && !token.get()) return askOtherTabs().then(() => signIn(main));
   try {
-    const place = new URLSearchParams(location.hash.slice(1));
+    const params = new URLSearchParams(location.hash.slice(1));
     const caller = await callerWith("", signal);
-    const named = place.get("database");
+    const named = params.get("database");
     if (named && caller.next && !named.includes("*") && !Object.hasOwn(caller.roles, named)) {
       Object.assign(caller.roles, (await callerWith(named, signal)).roles);
     }
     const names = Object.keys(caller.roles);
-    const page = place.get("page") || "Cluster";
-    const database = place.get("database") || (names[0] ?? "");
-    if (database && !place.get("database")) {
+    const page = params.get("page") || "Cluster";
+    const database = params.get("database") || (names[0] ?? "");
+    if (database && !params.get("database")) {
       // After a reload, another database may be the first one.
-      place.set("database", database);
-      window.history.replaceState(null, "", `#${place}`);
+      params.set("database", database);
+      window.history.replaceState(null, "", `#${params}`);
     }
-    const subject = place.has("commit") ? `Version ${place.get("commit")}` : place.get("table");
+    const subject = params.has("commit") ? `Version ${params.get("commit")}` : params.get("table");
     if (!signal.aborted) document.title = [subject, page, database, "Quire"].filter(Boolean).join(" · ");
-    header.append(...menu(page, database, caller, place.get("tab")));
+    header.append(...menu(page, database, caller, params.get("tab")));
     if (!PAGES.has(page)) throw new Error(`There is no page ${page}. Choose one above.`);
     if (database && !names.includes(database) && page !== "Cluster") {
       throw new Error(`There is no database ${database} that you may read. Choose one above.`);
@@ -165,7 +165,7 @@ async function build(header, main, signal) {
     if (!database && !["Cluster", "Backups"].includes(page)) {
       return main.append(note("There is no database that you may read. `quire database create NAME` makes one."));
     }
-    await PAGES.get(page)?.({ main, signal, caller, database, place });
+    await PAGES.get(page)?.({ main, signal, caller, database, params });
   } catch (error) {
     // The menu is missing if the token may do nothing at all.
     const status = error instanceof Problem ? error.status : 0;
@@ -174,8 +174,8 @@ async function build(header, main, signal) {
   }
 }
 
-/** Notes the focus and what is scrolled. The returned function gives both to the elements with the same ids. */
-function notePlace() {
+/** Saves the focus and what is scrolled. The returned function gives both to the elements with the same ids. */
+function saveFocusAndScroll() {
   const focused = document.activeElement?.id ?? "";
   const listTop = document.getElementById("tables")?.scrollTop;
   const grid = document.querySelector(".browser .scroll");
@@ -195,13 +195,13 @@ async function show() {
 
   // Closing a dialog gives the focus back to its button.
   for (const dialog of [...document.querySelectorAll("dialog")].reverse()) dialog.close();
-  const restorePlace = notePlace();
+  const restoreFocusAndScroll = saveFocusAndScroll();
 
   // The old page may belong to another database. Only a copy stays, which takes no input and no late errors.
   const [oldHeader, oldMain] = document.body.children;
   const picture = Object.assign(oldMain.cloneNode(true), { inert: true, ariaHidden: "true" });
   oldMain.replaceWith(picture);
-  restorePlace();
+  restoreFocusAndScroll();
 
   const header = element("header", {}, element("strong", {}, "Quire"));
   const main = element("main");
@@ -210,9 +210,9 @@ async function show() {
   if (signal.aborted) return;
   oldHeader.replaceWith(header);
   document.body.replaceChild(main, picture);
-  restorePlace();
+  restoreFocusAndScroll();
   await built;
-  if (!signal.aborted) restorePlace();
+  if (!signal.aborted) restoreFocusAndScroll();
 }
 
 function measureInBackground() {

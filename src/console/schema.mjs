@@ -9,7 +9,7 @@ import { joined, quoted, sql } from "./sql.mjs";
  * @typedef {object} Column
  * @property {string} name
  * @property {string} type
- * @property {number} keyPlace Its place in the primary key, from 1; or 0.
+ * @property {number} keyPlace Its position in the primary key, from 1; or 0.
  * @property {string | null} fallback The SQL of its default.
  * @property {number} isGenerated
  */

@@ -79,7 +79,7 @@ export function joined(items, separator = ", ") {
 }
 
 /**
- * Quotes a name, or a table and its column. SQLite would take a lone unknown column for a text.
+ * Quotes a name, or a table and its column. SQLite would take an unqualified unknown column for a text.
  * @param {string[]} names
  */
 export const quoted = (...names) => new Sql([names.map((name) => `"${name.replaceAll('"', '""')}"`).join(".")]);

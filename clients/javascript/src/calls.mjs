@@ -15,8 +15,8 @@ import { Answer, Unanswered } from "./transport.mjs";
 const PAUSE_MS_MIN = 5;
 const PAUSE_MS_MAX = 200;
 
-/** Silence after which a request checks its member, and the pause between two checks. */
-const SILENCE_MS = 400;
+/** Idle time after which a request checks its member, and the pause between two checks. */
+const IDLE_MS = 400;
 
 /** Longest wait for a member that serves, unless the URL's timeout is longer. */
 const ANSWER_MS_MAX = 300_000;
@@ -138,7 +138,7 @@ export class Calls {
       const leaves = verdict === "frozen" || (verdict === "replaced" && mayRepeat);
       if (leaves || performance.now() >= limit.deadline) abort();
       else timer.refresh();
-    }, SILENCE_MS);
+    }, IDLE_MS);
     return () => {
       isWatching = false;
       clearTimeout(timer);

@@ -15,12 +15,12 @@ import { Unanswered } from "./transport.mjs";
 const SEARCH_EVERY_MS = 1000;
 const LEARN_EVERY_MS = 30_000;
 
-/** Time in which a member with a silent request must answer a probe, and any other question. */
+/** Time in which a member with an unanswered request must answer a probe, and any other question. */
 const CHECK_MS_MAX = 1000;
 const QUESTION_MS_MAX = 3000;
 
 /**
- * `frozen`: the member is silent, and another one answers. `replaced`: it is not ready, and another
+ * `frozen`: the member is unresponsive, and another one answers. `replaced`: it is not ready, and another
  * one leads.
  * @typedef {"serves" | "unready" | "frozen" | "replaced"} Verdict
  */
@@ -101,12 +101,12 @@ export class Members {
    */
   async #judge(address) {
     const own = await this.#transport.sendWithin(address, { method: "GET", path: "/readyz" }, CHECK_MS_MAX);
-    const isSilent = own instanceof Unanswered;
-    if (!isSilent && own.isSuccess) return "serves";
+    const isUnresponsive = own instanceof Unanswered;
+    if (!isUnresponsive && own.isSuccess) return "serves";
 
     const best = await this.#searchOnce().catch(() => undefined);
     if (!best || best instanceof Unanswered || best.address === address) return "unready";
-    if (isSilent) return "frozen";
+    if (isUnresponsive) return "frozen";
     return best.leads ? "replaced" : "unready";
   }
 

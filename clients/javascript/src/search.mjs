@@ -9,7 +9,7 @@ import { Unanswered } from "./transport.mjs";
 
 const PROBE_MS_MAX = 3000;
 
-/** Wait for silent addresses after the first answer: once the cluster is known, and before that. */
+/** Wait for unresponsive addresses after the first answer: once the cluster is known, and before that. */
 const SHORT_WAIT_MS = 200;
 const LONG_WAIT_MS = 1000;
 

@@ -39,7 +39,7 @@ BYTES_MAX = 1 << 20
 SECONDS_WANTED = 0.25
 
 # The program may have replaced any function of the node but these: see functions.py.
-_SCHEMA_FACTS = """
+_SCHEMA_QUERY = """
     SELECT name, lower(sql) FROM sqlite_schema
     WHERE name = '_quire_concurrent' OR lower(sql) LIKE '%initially%deferred%'
        OR lower(sql) LIKE '%last_insert_rowid%' OR lower(sql) LIKE '%changes%'"""
@@ -84,7 +84,7 @@ def session_may_batch(session: Session) -> bool:
     # The node refuses a batch that changes a temporary table.
     if session.has_temporary:
         return False
-    definitions = session.query(_SCHEMA_FACTS)
+    definitions = session.query(_SCHEMA_QUERY)
     if any(READS_COUNTERS.search(text) for _, text in definitions):
         return False
     is_concurrent = any(name == "_quire_concurrent" for name, _ in definitions)

@@ -133,7 +133,7 @@ def _find_generated_key(context: Any, text: str) -> Any:
 
 
 def _find_positions(compiled: Any) -> dict[Any, int]:
-    """Returns the place of each column in the returned rows."""
+    """Returns the index of each column in the returned rows."""
     return {column: position for position, column in enumerate(compiled.effective_returning)}
 
 

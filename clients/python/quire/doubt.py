@@ -1,4 +1,4 @@
-"""Ends the doubt about a write or a COMMIT that got no answer.
+"""Finds out the outcome of a write or a COMMIT that got no answer.
 
 Such a request can still be on its way to the node. So it is not enough that the node does not know
 its id yet. The client commits an empty transaction with that id, the mark. The node stores each id
@@ -23,7 +23,7 @@ _USED_BY_STATEMENT = "this request id was used for a statement"
 def settle(link: Link, request_id: RequestId) -> bool:
     """Returns true if a request with this id was executed, and false if none ever will be.
 
-    After an error the doubt remains, and the caller must close the link.
+    After an error the outcome stays unknown, and the caller must close the link.
     """
     try:
         answer = link.call(_BEGIN, request_id.encode())

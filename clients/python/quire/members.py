@@ -1,7 +1,7 @@
 """HTTP/1.1 to the members of a cluster, for `quire.events` and for Django's test databases.
 
 Requests go to the leader if it is known, and else to any member. A request may take any time. The
-client leaves a silent member only if that member does not answer `/readyz` on a new connection, or
+client leaves an unresponsive member only if it does not answer `/readyz` on a new connection, or
 if it is not ready while another member leads.
 
 Invariant: each attempt of a request has the same bytes, and so the same `Idempotency-Key`.
@@ -32,12 +32,12 @@ T = TypeVar("T")
 
 # Time limit for each step of a new connection.
 _DIAL_SECONDS = 1.5
-# Silence after which the client checks its member, and the time limit for each step of that check.
+# Idle time after which the client checks its member, and the limit for each step of that check.
 # The check of a distant member gets the time of the last connect on top.
-_SILENCE_SECONDS = 1.1
+_IDLE_SECONDS = 1.1
 _CHECK_SECONDS = 0.5
 # A member sends a comment on a quiet stream every 15 s.
-_STREAM_SILENCE_SECONDS_MAX = 40.0
+_STREAM_IDLE_SECONDS_MAX = 40.0
 _PAUSE_SECONDS_MIN, _PAUSE_SECONDS_MAX = 0.01, 0.2
 _IDLE_CHANNELS_MAX = 64
 _RECEIVE_BYTES = 64 << 10
@@ -88,11 +88,11 @@ class Channel:
 
     def __init__(self, address: str, credentials: Credentials, seconds: float):
         self.address = address
-        # Runs after each silence, and raises `OSError` to end the wait. `None` ends it at once.
-        self.on_silence: Callable[[], None] | None = None
+        # Runs after each idle period, and raises `OSError` to end the wait. `None` ends it at once.
+        self.on_idle: Callable[[], None] | None = None
         self.headers = http.client.HTTPMessage()
         self._socket = dial(address, credentials.ssl_context, seconds)
-        self._silence_seconds = seconds
+        self._idle_seconds = seconds
         self.heard_at = time.monotonic()
         self._check_at = self.heard_at + seconds
         self._process = os.getpid()
@@ -101,9 +101,9 @@ class Channel:
     def close(self) -> None:
         self._socket.close()
 
-    def watch(self, on_silence: Callable[[], None]) -> None:
-        """Makes the channel wait until `on_silence` fails."""
-        self.on_silence, self._silence_seconds = on_silence, _SILENCE_SECONDS
+    def watch(self, on_idle: Callable[[], None]) -> None:
+        """Makes the channel wait until `on_idle` fails."""
+        self.on_idle, self._idle_seconds = on_idle, _IDLE_SECONDS
         self._note_progress()
 
     def is_reusable(self) -> bool:
@@ -174,11 +174,11 @@ class Channel:
                 result = operation(argument)
             except TimeoutError as error:
                 # With an error number, the system has closed the socket.
-                if self.on_silence is None or error.errno is not None:
+                if self.on_idle is None or error.errno is not None:
                     raise
                 if time.monotonic() >= self._check_at:
-                    self.on_silence()
-                    self._check_at = time.monotonic() + self._silence_seconds
+                    self.on_idle()
+                    self._check_at = time.monotonic() + self._idle_seconds
                 if time.monotonic() >= self._deadline:
                     raise _DeadlinePassed from None
                 continue
@@ -187,7 +187,7 @@ class Channel:
 
     def _note_progress(self) -> None:
         self.heard_at = time.monotonic()
-        self._check_at = self.heard_at + self._silence_seconds
+        self._check_at = self.heard_at + self._idle_seconds
 
 
 def _make_refusal(status: int, body: bytes) -> Refused:
@@ -199,7 +199,7 @@ def _make_refusal(status: int, body: bytes) -> Refused:
         return Refused(status, {"code": f"HTTP_{status}", "message": message})
 
 
-def _leaves_doubt(status: int, is_from_node: bool) -> bool:
+def _may_have_run(status: int, is_from_node: bool) -> bool:
     """True if a write may have been executed. A proxy also sends 503 if the node dies after it."""
     return status in (500, 504) if is_from_node else status >= 500
 
@@ -310,7 +310,7 @@ class Members:
                     reason = refusal = _make_refusal(status, answer)
                     if is_from_node and _is_final(refusal):
                         in_doubt = False
-                    in_doubt |= _leaves_doubt(status, is_from_node)
+                    in_doubt |= _may_have_run(status, is_from_node)
                     if not _is_temporary(status, is_from_node):
                         raise refusal
                 self.leave(address)
@@ -361,7 +361,7 @@ class Members:
         return f"{_CLUSTER_HEADER}: {self._cluster_id}\r\n" if self._cluster_id else ""
 
     def _find_leader(self) -> None:
-        """Chooses the cluster. Moves its leader to the front, and silent addresses to the end."""
+        """Chooses the cluster. Puts its leader first, and unresponsive addresses last."""
         prepare_names(self._order)
         ask = functools.partial(self._ask_readiness, path="/readyz?leader")
         with Search(ask, self._given, self._cluster_id) as search:
@@ -401,7 +401,7 @@ class Members:
             raise ConnectionError("the member is not ready, and another one leads")
 
     def _check_stream(self, channel: Channel) -> None:
-        if time.monotonic() - channel.heard_at > _STREAM_SILENCE_SECONDS_MAX:
+        if time.monotonic() - channel.heard_at > _STREAM_IDLE_SECONDS_MAX:
             raise ConnectionError("the stream is silent")
         self._check_alive(channel.address)
 

@@ -77,7 +77,7 @@ def _get_current() -> Run | None:
     return _current.run or _current_async.get()
 
 
-def note_error(error: BaseException) -> None:
+def record_error(error: BaseException) -> None:
     """Lets the current run know of a conflict, which the application may catch."""
     run = _get_current()
     if run is not None and is_conflict(error):

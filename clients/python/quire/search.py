@@ -15,9 +15,9 @@ from typing import Generic, Protocol, Self, TypeVar
 
 from .errors import NoLeader
 
-# Wait for silent addresses that could only cause a tie, or a change of the client's cluster.
+# Wait for missing answers that could only cause a tie, or a change of the client's cluster.
 _SHORT_WAIT_SECONDS = 0.2
-# Wait for silent addresses that could outvote the others, as a distant cluster does a near one.
+# Wait for missing answers that could outvote the others, as a distant cluster does a near one.
 _LONG_WAIT_SECONDS = 1.0
 
 
@@ -42,7 +42,7 @@ class Search(Generic[A]):
         # The result of the vote. It stays that of the last search if no address votes.
         self.cluster_id = self._last = last
         self._ask = ask
-        self._silent = set(voters)
+        self._unanswered = set(voters)
         self._votes: dict[str, list[str]] = {}
         self._heard_at: float | None = None
         self._asked: set[str] = set()
@@ -78,7 +78,7 @@ class Search(Generic[A]):
     def results(self, later: Iterable[str] = ()) -> Iterator[tuple[str, A | Exception]]:
         """Yields each address with its answer or its failure. Raises `NoLeader` after a tie.
 
-        The addresses `later` are asked when all others have answered, or are silent for a while.
+        The addresses `later` are asked when all others have answered, or have had some time for it.
         """
         later_at: float | None = time.monotonic() + _SHORT_WAIT_SECONDS
         while True:
@@ -121,16 +121,16 @@ class Search(Generic[A]):
         self._running -= 1
         if not isinstance(result, Exception):
             self._heard_at = self._heard_at or time.monotonic()
-            if address in self._silent and result.cluster_id is not None:
+            if address in self._unanswered and result.cluster_id is not None:
                 self._votes.setdefault(result.cluster_id, []).append(address)
-        self._silent.discard(address)
+        self._unanswered.discard(address)
 
     def _decide(self) -> tuple[bool, float | None]:
-        """Returns whether the vote has a result, and if not, when the wait for silent voters ends."""
+        """Returns whether the vote has a result, and if not, when the wait for the others ends."""
         ranking = sorted(self._votes, key=lambda cluster: -len(self._votes[cluster]))
         first, second, *_ = [len(self._votes[cluster]) for cluster in ranking] + [0, 0]
         if first == second > 0:
-            if self._silent:
+            if self._unanswered:
                 return False, None
             found = "; ".join(f"{it} at {', '.join(self._votes[it])}" for it in ranking)
             raise NoLeader(
@@ -139,10 +139,10 @@ class Search(Generic[A]):
             )
 
         best, lead = ranking[0] if ranking else self._last, first - second
-        if self._silent and lead <= len(self._silent):
+        if self._unanswered and lead <= len(self._unanswered):
             if self._heard_at is None:
                 return False, None
-            is_short = lead == len(self._silent) or best == self._last
+            is_short = lead == len(self._unanswered) or best == self._last
             until = self._heard_at + (_SHORT_WAIT_SECONDS if is_short else _LONG_WAIT_SECONDS)
             if time.monotonic() < until:
                 return False, until

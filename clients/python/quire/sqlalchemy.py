@@ -110,8 +110,8 @@ def _start_run(handle: Session | Connection, run: retry.Run) -> DriverConnection
     driver = _begin(connection, run)
     run.is_committed = driver._watch_commit()
 
-    if not event.contains(connection.engine, "handle_error", _note_error):
-        event.listen(connection.engine, "handle_error", _note_error)
+    if not event.contains(connection.engine, "handle_error", _record_error):
+        event.listen(connection.engine, "handle_error", _record_error)
     return driver
 
 
@@ -121,8 +121,8 @@ def _raise_caught_conflict(handle: Session | Connection, run: retry.Run) -> None
         raise run.conflict
 
 
-def _note_error(context: ExceptionContext) -> None:
-    retry.note_error(context.original_exception)
+def _record_error(context: ExceptionContext) -> None:
+    retry.record_error(context.original_exception)
 
 
 def _open_handle(source: _Source) -> Session | Connection:

@@ -269,7 +269,7 @@ class OnAScriptedMember(unittest.TestCase):
                 self.checks.acquire(timeout=WAIT_SECONDS_MAX)
             return 200
 
-        self.enterContext(mock.patch("quire.members._SILENCE_SECONDS", 0.01))
+        self.enterContext(mock.patch("quire.members._IDLE_SECONDS", 0.01))
         self.enterContext(mock.patch("quire.members._CHECK_SECONDS", WAIT_SECONDS_MAX))
         self.open_log(answer_late, failover_timeout=0).append([NewEvent("Placed")])
         self.assertEqual(len(self.requests), 1)

@@ -1,5 +1,5 @@
 /* Calls the library as a C program would, and fails at the first wrong result.
- * Usage: node DIR. Prints its bind address, and runs a lone node until its input ends. */
+ * Usage: node DIR. Prints its bind address, and runs a single node until its input ends. */
 #include <dirent.h>
 #include <dqlite.h>
 #include <signal.h>

@@ -288,10 +288,10 @@ async function settings() {
   // The first attempt could still arrive after the client's next PRAGMA.
   const before = await forwarded();
   await ask("hold the requests");
-  const lone = ["ON", "OFF"].map((value) => isUnknown(http.execute(`PRAGMA foreign_keys = ${value}`)));
+  const oneShot = ["ON", "OFF"].map((value) => isUnknown(http.execute(`PRAGMA foreign_keys = ${value}`)));
   await until(async () => (await forwarded()) >= before + 2);
   await ask("break the connection");
-  await Promise.all(lone);
+  await Promise.all(oneShot);
 }
 
 async function unawaited() {
@@ -304,11 +304,11 @@ async function unawaited() {
     assert.deepEqual(keys, ["fulfilled", "rejected", "fulfilled"]);
     assert.equal(await count("child"), 1);
 
-    // The query keeps the lone statement unanswered until the DELETE has arrived.
-    for (const lone of ["PRAGMA query_only = 1", "BEGIN"]) {
+    // The query keeps the one-shot statement unanswered until the DELETE has arrived.
+    for (const oneShot of ["PRAGMA query_only = 1", "BEGIN"]) {
       const other = connect("ws", node);
       await other.execute("SELECT 1");
-      const script = other.executeMultiple(`SELECT sum(value) FROM generate_series(1, 3000000); ${lone}`);
+      const script = other.executeMultiple(`SELECT sum(value) FROM generate_series(1, 3000000); ${oneShot}`);
       const [left, deleted] = await Promise.allSettled([script, other.execute("DELETE FROM t WHERE 0")]);
       // The script passes only if the end of its stream has come late.
       if (left.status === "rejected") assert.match(String(deleted.reason), /nothing was run/);

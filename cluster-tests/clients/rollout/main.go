@@ -34,7 +34,7 @@ func work(tx *sql.Tx, round int, way string) error {
 
 func play(db *sql.DB, round int) {
 	_, err := db.Exec(insert, round, "lone")
-	check("a lone write", err)
+	check("a single write", err)
 
 	tx, err := db.Begin()
 	check("Begin", err)

@@ -18,15 +18,15 @@ import { figure, size } from "../values.mjs";
  * @property {number | null} answered_seconds
  */
 
-/** @typedef {{ id: number, version: string | null, disk_free_bytes: number | null }} Facts */
+/** @typedef {{ id: number, version: string | null, disk_free_bytes: number | null }} MemberReport */
 /** @typedef {{ node: number, leader: number | null, term: number, members: Member[] }} View */
 /** @typedef {View & { trouble: string | null, warnings: string[] }} Cluster */
 
-/** Silence after which a member counts as lost. */
-const SILENT_SECONDS = 2;
+/** Time without contact after which a member counts as lost. */
+const UNREACHABLE_SECONDS = 2;
 
 /** The members are asked for their versions and disks in each of this many rounds. */
-const FACTS_EVERY = 5;
+const REPORTS_EVERY = 5;
 
 /** A frozen node never answers. Its last answer must not stay on the page. */
 const ROUND_MAX_MS = 8000;
@@ -41,18 +41,18 @@ function health({ id, answered_seconds: seconds }, { node, leader, trouble }) {
   if (id === node) return span(trouble ?? "up", trouble ? "bad" : "badge good");
   if (node !== leader) return span("unknown", "badge");
   if (seconds === null) return span("no answer", "badge bad");
-  return seconds < SILENT_SECONDS
+  return seconds < UNREACHABLE_SECONDS
     ? span("up", "badge good")
     : span(`no answer for ${Math.round(seconds)} s`, "badge bad");
 }
 
 /**
  * @param {Cluster} cluster
- * @param {Facts[]} facts
+ * @param {MemberReport[]} reports
  */
-function members(cluster, facts) {
+function members(cluster, reports) {
   const rows = cluster.members.map((member) => {
-    const { version, disk_free_bytes: free } = facts.find((it) => it.id === member.id) ?? {};
+    const { version, disk_free_bytes: free } = reports.find((it) => it.id === member.id) ?? {};
     return [
       String(member.id),
       health(member, cluster),
@@ -120,20 +120,22 @@ async function overview({ main, signal }) {
   const plots = element("section", { className: "charts" });
   main.append(state, list, plots, ...databases(signal));
 
-  /** @type {Facts[]} */
-  let facts = [];
+  /** @type {MemberReport[]} */
+  let reports = [];
   for (let round = 0; !signal.aborted; round++) {
     const deadline = AbortSignal.timeout(ROUND_MAX_MS);
     const limited = { signal: AbortSignal.any([signal, deadline]) };
     try {
       const view = await measure(limited.signal);
-      if (view.node !== view.leader || view.trouble) facts = [];
-      // The page works without these facts.
-      else if (round % FACTS_EVERY === 0) facts = (await json("/members", limited).catch(() => null))?.members ?? [];
+      if (view.node !== view.leader || view.trouble) reports = [];
+      // The page works without these reports.
+      else if (round % REPORTS_EVERY === 0) {
+        reports = (await json("/members", limited).catch(() => null))?.members ?? [];
+      }
 
       state.replaceChildren(heading(headline(view)), ...view.warnings.map(warning));
-      // The frame stays, and with it the focus and the place to which a phone has scrolled.
-      list.replaceChildren(...members(view, facts).children);
+      // The frame stays, and with it the focus and the position to which a phone has scrolled.
+      list.replaceChildren(...members(view, reports).children);
     } catch (error) {
       if (error instanceof Problem && error.status === 401) throw error;
       state.replaceChildren(
@@ -148,7 +150,7 @@ async function overview({ main, signal }) {
 
 /** @param {Page} page */
 export async function cluster(page) {
-  const { main, caller, database, place } = page;
+  const { main, caller, database, params } = page;
   const tabs = [
     { name: "Overview", show: overview, isAllowed: true },
     { name: "Sessions", show: sessions, isAllowed: caller.is_admin },
@@ -156,7 +158,7 @@ export async function cluster(page) {
     { name: "Slow", show: slow, isAllowed: caller.is_admin },
     { name: "Users", show: users, isAllowed: caller.is_admin },
   ].filter((it) => it.isAllowed);
-  const wanted = place.get("tab") ?? "Overview";
+  const wanted = params.get("tab") ?? "Overview";
   const links = tabs.map(({ name }) => menuLink(name, { page: "Cluster", database, tab: name }, name === wanted));
   main.append(element("nav", { className: "tabs", ariaLabel: "Cluster" }, ...links));
 

@@ -18,7 +18,7 @@ const BUCKET = /^quire_statement_duration_seconds_bucket\{(.*)\} (\S+)$/gm;
 let last;
 
 /**
- * Sums the histograms of one kind of statement over all doors.
+ * Sums the histograms of one kind of statement over all protocols.
  * @param {string} metrics
  * @param {string} kind
  */

@@ -52,15 +52,15 @@ export async function findRow(page, table, address) {
 
 /**
  * Keeps a row in the address bar until `closed` is aborted.
- * @param {URLSearchParams} place That of the list behind the row.
+ * @param {URLSearchParams} params Those of the list behind the row.
  * @param {string} address
  * @param {AbortSignal} closed
  */
-export function showAddress(place, address, closed) {
-  window.history.replaceState(null, "", `#${new URLSearchParams([...place, ["row", address]])}`);
+export function showAddress(params, address, closed) {
+  window.history.replaceState(null, "", `#${new URLSearchParams([...params, ["row", address]])}`);
   const shown = location.hash;
   closed.addEventListener("abort", () => {
     // If the user has followed a link, Back leads to the row again.
-    if (location.hash === shown) window.history.replaceState(null, "", `#${place}`);
+    if (location.hash === shown) window.history.replaceState(null, "", `#${params}`);
   });
 }

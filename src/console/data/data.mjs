@@ -22,7 +22,7 @@ import {
 import { openInEditor } from "../editor/editor.mjs";
 import { exportButtons, readWhole } from "../export.mjs";
 import { addRowCounts, facets, total } from "./facets.mjs";
-import { filterBar, firstPage, placeOfRows } from "./filters.mjs";
+import { filterBar, firstPage, paramsOfRows } from "./filters.mjs";
 import { readPage, valuesOf, wholeQuery } from "./paging.mjs";
 import { addRow, mayEdit, openRow } from "./row.mjs";
 import { labelOf, readColumns, readSchema } from "../schema.mjs";
@@ -37,7 +37,7 @@ import { shown } from "../values.mjs";
 function cell(database, keys, row, { name }) {
   const value = shown(row.values.get(name) ?? null);
   const key = keys.find((it) => it.from.includes(name));
-  const parent = key && placeOfRows(database, key.parent, key.to, valuesOf(row, key.from));
+  const parent = key && paramsOfRows(database, key.parent, key.to, valuesOf(row, key.from));
   if (!parent) return value;
   const label = row.extras[keys.indexOf(key)];
   const text = typeof label === "string" ? [" ", span(label, "faint")] : [];
@@ -45,13 +45,13 @@ function cell(database, keys, row, { name }) {
 }
 
 /**
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {Column} column
  */
-function header(place, { name, type, keyPlace }) {
-  const direction = place.has("descending") ? "descending" : "ascending";
-  const className = place.get("sort") === name ? direction : "";
-  const sorted = firstPage(place);
+function header(params, { name, type, keyPlace }) {
+  const direction = params.has("descending") ? "descending" : "ascending";
+  const className = params.get("sort") === name ? direction : "";
+  const sorted = firstPage(params);
   sorted.set("sort", name);
   sorted.delete("descending");
   if (className === "ascending") sorted.set("descending", "");
@@ -66,7 +66,7 @@ function header(place, { name, type, keyPlace }) {
  * @param {HTMLElement} output
  */
 function tools(page, schema, table, output) {
-  const query = wholeQuery(page.place, table);
+  const query = wholeQuery(page.params, table);
   const buttons = [
     button("Schema", () => dialog(page.main, table.name, element("pre", {}, table.definition))),
     button("Open in SQL", () => openInEditor(page.database, String(query))),
@@ -89,8 +89,9 @@ function moveBetweenRows(event) {
   next.querySelector("button")?.focus();
 }
 
-/** @type {(text: string, place: URLSearchParams | null) => HTMLElement} */
-const turn = (text, place) => (place ? link(text, place, { id: text, className: "button" }) : span(text, "button off"));
+/** @type {(text: string, params: URLSearchParams | null) => HTMLElement} */
+const turn = (text, params) =>
+  params ? link(text, params, { id: text, className: "button" }) : span(text, "button off");
 
 /**
  * @param {Page} page
@@ -98,7 +99,7 @@ const turn = (text, place) => (place ? link(text, place, { id: text, className: 
  * @param {Table} table
  */
 async function browse(page, schema, table) {
-  const { database, place } = page;
+  const { database, params } = page;
   await readColumns(page, table);
   const keys = table.foreignKeys;
   const { rows, from, previous, next } = await readPage(page, table, keys.map(labelOf));
@@ -107,7 +108,7 @@ async function browse(page, schema, table) {
     button("Open", () => openRow(page, schema, table, row), { id: `row-${at}`, className: "quiet" }),
     ...table.columns.map((column) => cell(database, keys, row, column)),
   ]);
-  const shownRows = grid(["", ...table.columns.map((it) => header(place, it))], lines, "rows single");
+  const shownRows = grid(["", ...table.columns.map((it) => header(params, it))], lines, "rows single");
   shownRows.id = `rows-${table.name}`;
   shownRows.onkeydown = moveBetweenRows;
   shownRows.ondblclick = ({ target }) => {
@@ -129,7 +130,7 @@ async function browse(page, schema, table) {
     output,
     shownRows,
     bar(
-      turn("First", previous && firstPage(place)),
+      turn("First", previous && firstPage(params)),
       turn("Previous", previous),
       turn("Next", next),
       span(range, "faint"),
@@ -151,19 +152,19 @@ async function openLinkedRow(page, schema, table, address) {
 
 /** @param {Page} page */
 export async function data(page) {
-  const { main, database, place } = page;
+  const { main, database, params } = page;
   const schema = await readSchema(page);
-  const wanted = place.get("table") ?? schema.tables.at(0)?.name;
+  const wanted = params.get("table") ?? schema.tables.at(0)?.name;
   if (wanted === undefined) return main.append(note(`The database ${database} has no tables.`));
-  if (!place.has("table")) {
+  if (!params.has("table")) {
     // After a reload, another table may be the first one.
-    place.set("table", wanted);
-    window.history.replaceState(null, "", `#${place}`);
+    params.set("table", wanted);
+    window.history.replaceState(null, "", `#${params}`);
   }
 
   // The links of the list must not open the row again.
-  const address = place.get("row");
-  place.delete("row");
+  const address = params.get("row");
+  params.delete("row");
 
   const links = schema.tables.map((table) => ({
     table,

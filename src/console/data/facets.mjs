@@ -35,8 +35,8 @@ const boundedCount = (rows) => sql`SELECT count(*) FROM (SELECT 1 ${rows} LIMIT 
 /** @param {number} found */
 const boundedText = (found) => (found > COUNTED_MAX ? `${COUNTED_MAX.toLocaleString()}+` : found.toLocaleString());
 
-/** @type {(place: URLSearchParams, table: Table) => Sql} */
-const matching = (place, table) => sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(place, table))}`;
+/** @type {(params: URLSearchParams, table: Table) => Sql} */
+const matching = (params, table) => sql`FROM ${quoted(table.name)} AS t${where(conditionsOf(params, table))}`;
 
 /**
  * @param {Page} page
@@ -44,7 +44,7 @@ const matching = (place, table) => sql`FROM ${quoted(table.name)} AS t${where(co
  */
 export function total(page, table) {
   const output = element("div", { className: "bar faint" });
-  const rows = matching(page.place, table);
+  const rows = matching(page.params, table);
   const countAll = async () => [counted(await count(page, sql`SELECT count(*) ${rows}`), "row")];
   fill(output, async () => {
     const found = await count(page, boundedCount(rows));
@@ -74,29 +74,29 @@ export async function addRowCounts(page, entries) {
  * Adds to each link the number of rows that it leads to. A count without an index may be slow, so each is
  * shown when it arrives.
  * @param {Page} page
- * @param {{ table: Table, place: URLSearchParams, item: HTMLElement }[]} links
+ * @param {{ table: Table, params: URLSearchParams, item: HTMLElement }[]} links
  */
 export async function addLinkCounts(page, links) {
-  for (const { table, place, item } of links.slice(0, TABLES_COUNTED_MAX)) {
+  for (const { table, params, item } of links.slice(0, TABLES_COUNTED_MAX)) {
     // A link works without its number.
-    const found = await count(page, boundedCount(matching(place, table))).catch(() => null);
+    const found = await count(page, boundedCount(matching(params, table))).catch(() => null);
     if (found !== null) item.append(" ", span(boundedText(found), "faint"));
   }
 }
 
 /**
  * Makes the link that adds a value to the filters, or removes it from them.
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {string} name
  * @param {Value[]} row The value, its count, and its label.
  */
-function valueLink(place, name, [value, rows, label]) {
+function valueLink(params, name, [value, rows, label]) {
   // Two parents may have the same label, so the key stays.
   const naming = typeof label === "string" ? [shown(value), " · ", shown(label)] : [shown(value)];
   const text = element("span", {}, ...naming, " ", span(numberOf(rows).toLocaleString(), "faint"));
   if (isShortened(value)) return element("span", { className: "chip" }, text);
-  const [filter, next] = [exactFilter(name, value), firstPage(place)];
-  const isChosen = place.has("where", filter);
+  const [filter, next] = [exactFilter(name, value), firstPage(params)];
+  const isChosen = params.has("where", filter);
   if (isChosen) next.delete("where", filter);
   else next.append("where", filter);
   return link(text, next, { className: "chip", ariaCurrent: isChosen ? "true" : null });
@@ -108,7 +108,7 @@ function valueLink(place, name, [value, rows, label]) {
  * @param {string} name
  */
 function facet(page, table, name) {
-  const { place } = page;
+  const { params } = page;
   const output = element("div", { className: "bar" });
   const key = table.foreignKeys.find((it) => it.from.length === 1 && it.from[0] === name);
 
@@ -116,13 +116,13 @@ function facet(page, table, name) {
   const read = async (limit, valuesMax) => {
     const column = quoted(columnOf(table, name).name);
     const counts = sql`SELECT ${column}, count(*) AS "quire rows", sum(count(*)) OVER () AS "quire total"
-      FROM (SELECT t.${column} ${matching(place, table)} LIMIT ${integer(limit)})
+      FROM (SELECT t.${column} ${matching(params, table)} LIMIT ${integer(limit)})
       GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT ${integer(valuesMax + 1)}`;
     const query = sql`SELECT ${column}, "quire rows", ${key ? labelOf(key) : sql`NULL`}, "quire total"
       FROM (${counts}) AS t ORDER BY 2 DESC, 1`;
     const { rows } = (await run(page, [query], { value_limit: 100 })).results[0];
 
-    const parts = rows.slice(0, valuesMax).map((row) => valueLink(place, name, row));
+    const parts = rows.slice(0, valuesMax).map((row) => valueLink(params, name, row));
     if (rows.length > valuesMax) {
       const more = VALUES_SHOWN.find((number) => number > valuesMax);
       parts.push(
@@ -137,7 +137,7 @@ function facet(page, table, name) {
   };
   fill(output, () => read(COUNTED_MAX, VALUES_SHOWN[0]));
 
-  const without = new URLSearchParams(place);
+  const without = new URLSearchParams(params);
   without.delete("facet", name);
   const remove = link("×", without, { ariaLabel: `Stop counting by ${name}` });
   return element("div", { className: "facet" }, element("strong", {}, name, " ", remove), output);
@@ -162,15 +162,15 @@ function suggested(table, rows) {
  * @param {Row[]} rows
  */
 export function facets(page, table, rows) {
-  const chosen = page.place.getAll("facet");
+  const chosen = page.params.getAll("facet");
   /** @param {string} name */
-  const placeWith = (name) => new URLSearchParams([...page.place, ["facet", name]]);
+  const paramsWith = (name) => new URLSearchParams([...page.params, ["facet", name]]);
   const isFree = (/** @type {{ name: string }} */ { name }) => !chosen.includes(name);
 
   const options = table.columns.filter(isFree).map(({ name }) => new Option(name, name));
   const chooser = element("select", { ariaLabel: "Count by" }, new Option("Count by…"), ...options);
-  chooser.onchange = () => go(placeWith(chooser.value));
+  chooser.onchange = () => go(paramsWith(chooser.value));
   const offers = suggested(table, rows).filter(isFree).slice(0, SUGGESTED_MAX);
-  const links = offers.map(({ name }) => link(name, placeWith(name), { ariaLabel: `Count by ${name}` }));
+  const links = offers.map(({ name }) => link(name, paramsWith(name), { ariaLabel: `Count by ${name}` }));
   return { controls: bar(chooser, ...links), lists: chosen.map((name) => facet(page, table, name)) };
 }

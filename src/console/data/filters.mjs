@@ -17,8 +17,8 @@ const EXACT = "is";
 /** @type {(name: string, value: Value) => string} */
 export const exactFilter = (name, value) => JSON.stringify([name, EXACT, value]);
 
-/** @type {(place: URLSearchParams) => Filter[]} */
-const filtersOf = (place) => place.getAll("where").map((text) => JSON.parse(text));
+/** @type {(params: URLSearchParams) => Filter[]} */
+const filtersOf = (params) => params.getAll("where").map((text) => JSON.parse(text));
 
 /**
  * @param {Table} table
@@ -33,49 +33,49 @@ export function columnOf(table, name) {
 
 /**
  * Returns the conditions of the URL, for a table with the alias `t`.
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {Table} table
  */
-export function conditionsOf(place, table) {
-  const conditions = filtersOf(place).map(([name, operator, value]) => {
+export function conditionsOf(params, table) {
+  const conditions = filtersOf(params).map(([name, operator, value]) => {
     const column = columnOf(table, name);
     return operator === EXACT ? sql`t.${quoted(name)} IS ${value}` : condition(column, operator, String(value));
   });
-  return [...conditions, ...wordConditions(table, place.get("search") ?? "")];
+  return [...conditions, ...wordConditions(table, params.get("search") ?? "")];
 }
 
 /**
- * Returns the place of the rows at the other end of a foreign key, or null if the values name none.
+ * Returns the URL parameters of the rows at the other end of a foreign key, or null if the values name none.
  * @param {string} database
  * @param {Table} table
  * @param {string[]} columns
  * @param {Value[]} values
  */
-export function placeOfRows(database, table, columns, values) {
+export function paramsOfRows(database, table, columns, values) {
   if (values.some((value) => value === null || isShortened(value))) return null;
-  const place = new URLSearchParams({ page: "Data", database, table: table.name });
-  for (const [at, name] of columns.entries()) place.append("where", exactFilter(name, values[at]));
-  return place;
+  const params = new URLSearchParams({ page: "Data", database, table: table.name });
+  for (const [at, name] of columns.entries()) params.append("where", exactFilter(name, values[at]));
+  return params;
 }
 
-/** @param {URLSearchParams} place */
-export function firstPage(place) {
-  const first = new URLSearchParams(place);
+/** @param {URLSearchParams} params */
+export function firstPage(params) {
+  const first = new URLSearchParams(params);
   for (const name of ["from", "after", "before"]) first.delete(name);
   return first;
 }
 
 /**
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {string} filter
  * @param {() => void} edit
  */
-function chip(place, filter, edit) {
+function chip(params, filter, edit) {
   /** @type {Filter} */
   const [name, operator, value] = JSON.parse(filter);
   const operand = operator === EXACT ? literal(value) : value;
   const text = takesValue(operator) ? `${name} ${operator} ${operand}` : `${name} ${operator}`;
-  const without = firstPage(place);
+  const without = firstPage(params);
   without.delete("where", filter);
   return element(
     "span",
@@ -97,10 +97,10 @@ function asTyped([name, operator, value]) {
 
 /**
  * Makes the form that adds a filter, and a function that lets it change one instead.
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {Table} table
  */
-function filterForm(place, table) {
+function filterForm(params, table) {
   const names = table.columns.map((it) => it.name);
   const [column, operator] = [select("Column", names), select("Operator", OPERATOR_NAMES)];
   const value = element("input", { id: "filter", placeholder: "Value", ariaLabel: "Value", size: 12 });
@@ -113,7 +113,7 @@ function filterForm(place, table) {
 
   let replaced = "";
   const apply = () => {
-    const next = firstPage(place);
+    const next = firstPage(params);
     next.delete("where", replaced);
     next.append("where", JSON.stringify([column.value, operator.value, value.value]));
     go(next);
@@ -137,14 +137,14 @@ function filterForm(place, table) {
  * @param {Page} page
  * @param {Table} table
  */
-export function filterBar({ place }, table) {
+export function filterBar({ params }, table) {
   const search = element("input", { id: "search", type: "search", placeholder: "Search", ariaLabel: "Search" });
-  search.value = place.get("search") ?? "";
+  search.value = params.get("search") ?? "";
   const applySearch = () => {
-    const next = firstPage(place);
+    const next = firstPage(params);
     next.set("search", search.value);
     go(next);
   };
-  const { made, edit } = filterForm(place, table);
-  return bar(form(applySearch, search), made, ...place.getAll("where").map((it) => chip(place, it, () => edit(it))));
+  const { made, edit } = filterForm(params, table);
+  return bar(form(applySearch, search), made, ...params.getAll("where").map((it) => chip(params, it, () => edit(it))));
 }

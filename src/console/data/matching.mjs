@@ -24,13 +24,13 @@ const MILLISECONDS_MIN = 1e11;
  * @param {"^" | ""} anchor With "^", the value must begin with the text.
  */
 function contains(column, text, anchor = "") {
-  const place = anchor ? sql`= 1` : sql`> 0`;
+  const found = anchor ? sql`= 1` : sql`> 0`;
   const pattern = patternOf(text, anchor);
-  if (pattern === null) return sql`instr(lower(${column}), lower(${text})) ${place}`;
+  if (pattern === null) return sql`instr(lower(${column}), lower(${text})) ${found}`;
 
   // Most values are ASCII, and `instr` searches those faster than REGEXP does.
   const isBeyondAscii = sql`length(CAST(${column} AS TEXT)) < octet_length(${column})`;
-  return sql`iif(${isBeyondAscii}, ${column} REGEXP ${pattern}, instr(lower(${column}), ${plain(text)}) ${place})`;
+  return sql`iif(${isBeyondAscii}, ${column} REGEXP ${pattern}, instr(lower(${column}), ${plain(text)}) ${found})`;
 }
 
 /**
@@ -144,13 +144,13 @@ export function condition(column, operator, text) {
 export function wordConditions(table, search) {
   const words = [...search.matchAll(/"([^"]+)"|\S+/g)].map(([word, phrase]) => phrase ?? word.replace(/(?<=.),$/, ""));
   return words.map((word) => {
-    const places = table.columns.map((it) => contains(sql`t.${quoted(it.name)}`, word));
+    const tests = table.columns.map((it) => contains(sql`t.${quoted(it.name)}`, word));
     for (const key of table.foreignKeys) {
       const names = namingColumns(key).map((name) => contains(sql`p.${quoted(name)}`, word));
       if (names.length === 0) continue;
-      places.push(sql`t.${quoted(key.from[0])} IN (SELECT p.${quoted(key.to[0])} FROM ${quoted(key.parent.name)} AS p
+      tests.push(sql`t.${quoted(key.from[0])} IN (SELECT p.${quoted(key.to[0])} FROM ${quoted(key.parent.name)} AS p
         WHERE ${joined(names, " OR ")})`);
     }
-    return sql`(${joined(places, " OR ")})`;
+    return sql`(${joined(tests, " OR ")})`;
   });
 }

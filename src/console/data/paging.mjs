@@ -56,13 +56,13 @@ export const valuesOf = (row, names) => names.map((name) => row.values.get(name)
 
 /**
  * Returns the chosen column and then the key, so that no two rows tie.
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {Table} table
  * @returns {Order[]}
  */
-function orderOf(place, table) {
-  const sort = place.get("sort");
-  const isDescending = place.has("descending");
+function orderOf(params, table) {
+  const sort = params.get("sort");
+  const isDescending = params.has("descending");
   const key = table.key.map(({ name, collation, isDescending: isStoredDescending }) => ({
     name,
     term: collation ? sql`t.${quoted(name)} COLLATE ${quoted(collation)}` : sql`t.${quoted(name)}`,
@@ -85,11 +85,11 @@ function orderBy(order) {
 
 /**
  * Returns the query for all rows that the URL selects, with whole values.
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} params
  * @param {Table} table
  */
-export function wholeQuery(place, table) {
-  return sql`SELECT * FROM ${quoted(table.name)} AS t${where(conditionsOf(place, table))}${orderBy(orderOf(place, table))}`;
+export function wholeQuery(params, table) {
+  return sql`SELECT * FROM ${quoted(table.name)} AS t${where(conditionsOf(params, table))}${orderBy(orderOf(params, table))}`;
 }
 
 /**
@@ -113,22 +113,22 @@ function rangesAfter([first, ...order], [value, ...cursor]) {
 }
 
 /**
- * Returns the rows of the URL's page, the number of rows before them, and the places of its neighbours.
+ * Returns the rows of the URL's page, the number of rows before them, and the URL parameters of its neighbours.
  * @param {Page} page
  * @param {Table} table
  * @param {Sql[]} extras
  */
 export async function readPage(page, table, extras) {
-  const { place } = page;
-  const isBackwards = place.has("before");
-  const order = isBackwards ? reversed(orderOf(place, table)) : orderOf(place, table);
-  const cursor = JSON.parse(place.get("before") ?? place.get("after") ?? "null");
+  const { params } = page;
+  const isBackwards = params.has("before");
+  const order = isBackwards ? reversed(orderOf(params, table)) : orderOf(params, table);
+  const cursor = JSON.parse(params.get("before") ?? params.get("after") ?? "null");
   if (cursor && cursor.length !== order.length) throw new Error("This link is older than the table's key.");
-  let from = Math.max(0, parseInt(place.get("from") ?? "") || 0);
+  let from = Math.max(0, parseInt(params.get("from") ?? "") || 0);
 
   // One more row tells whether there is another page.
   const limit = sql`LIMIT ${integer(PAGE_ROWS + 1)} OFFSET ${integer(cursor ? 0 : from)}`;
-  const conditions = conditionsOf(place, table);
+  const conditions = conditionsOf(params, table);
   const ranges = cursor ? rangesAfter(order, cursor) : [[]];
   const queries = ranges.map(
     (it) => sql`${selectRows(table, extras)}${where([...conditions, ...it])}${orderBy(order)} ${limit}`,
@@ -145,7 +145,7 @@ export async function readPage(page, table, extras) {
 
   /** @type {(side: "before" | "after", edge: Row | undefined, start: number) => URLSearchParams} */
   const neighbour = (side, edge, start) => {
-    const next = firstPage(place);
+    const next = firstPage(params);
     if (!edge) return next;
     next.set("from", String(Math.max(0, start)));
     const values = valuesOf(

@@ -11,7 +11,7 @@ import { action, bar, dialog, element, fill, link, span, table as grid } from ".
 import { deletion, hasKey, insertion, update } from "./edits.mjs";
 import { addLinkCounts } from "./facets.mjs";
 import { field } from "./field.mjs";
-import { placeOfRows } from "./filters.mjs";
+import { paramsOfRows } from "./filters.mjs";
 import { selectRows, toRow, valuesOf } from "./paging.mjs";
 import { review } from "./review.mjs";
 import { primaryKey } from "../schema.mjs";
@@ -76,9 +76,9 @@ function changedValues(fields) {
  */
 function referrers(page, schema, table, row) {
   const links = schema.foreignKeys.flatMap(({ child, from, parent, to }) => {
-    const place = parent === table && placeOfRows(page.database, child, from, valuesOf(row, to));
-    if (!place) return [];
-    return [{ table: child, place, item: link(`${child.name} by ${from.join(", ")}`, place, { className: "chip" }) }];
+    const params = parent === table && paramsOfRows(page.database, child, from, valuesOf(row, to));
+    if (!params) return [];
+    return [{ table: child, params, item: link(`${child.name} by ${from.join(", ")}`, params, { className: "chip" }) }];
   });
   addLinkCounts(page, links);
   return links.length > 0 ? [bar(span("Rows that refer to it", "faint"), ...links.map(({ item }) => item))] : [];
@@ -130,9 +130,9 @@ export function openRow(page, schema, table, listed) {
 
   const address = addressOf(table, listed);
   if (address !== null) {
-    showAddress(page.place, address, closing.signal);
-    const place = { page: "Data", database: page.database, table: table.name, row: address };
-    opened.querySelector("h2")?.after(link("Link to this row", place, { className: "end" }));
+    showAddress(page.params, address, closing.signal);
+    const params = { page: "Data", database: page.database, table: table.name, row: address };
+    opened.querySelector("h2")?.after(link("Link to this row", params, { className: "end" }));
   }
 
   fill(content, async () => {

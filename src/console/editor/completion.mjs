@@ -89,7 +89,7 @@ export function withCompletion(input, tables) {
   /** @param {number} at */
   const mark = (at) => {
     marked = (at + list.childElementCount) % list.childElementCount;
-    for (const [place, item] of [...list.children].entries()) item.ariaSelected = String(place === marked);
+    for (const [index, item] of [...list.children].entries()) item.ariaSelected = String(index === marked);
     input.setAttribute("aria-activedescendant", `offer-${marked}`);
   };
 

@@ -205,13 +205,13 @@ function isOneQuery(text) {
  * @param {Parameters} parameters
  */
 async function share(database, text, parameters) {
-  const place = new URLSearchParams([
+  const params = new URLSearchParams([
     ["page", "SQL"],
     ["database", database],
     ["sql", text],
     ...parameters.entriesFor(text),
   ]);
-  window.history.replaceState(null, "", `#${place}`);
+  window.history.replaceState(null, "", `#${params}`);
   // Without HTTPS, a page has no clipboard.
   const isCopied = await navigator.clipboard?.writeText(location.href).then(
     () => true,
@@ -270,7 +270,7 @@ function tableItem({ name, columns }, input) {
 
 /** @param {Page} page */
 export async function editor(page) {
-  const { main, database, place } = page;
+  const { main, database, params } = page;
   const { tables } = await readSchema(page);
   const input = element("textarea", {
     rows: 8,
@@ -279,10 +279,10 @@ export async function editor(page) {
     ariaLabel: "SQL",
     className: "first",
   });
-  const linked = place.get("sql");
+  const linked = params.get("sql");
   if (linked !== null && linked !== readDraft(database)) remember(database, readDraft(database));
   input.value = linked ?? readDraft(database);
-  const parameters = new Parameters(place);
+  const parameters = new Parameters(params);
   parameters.show(input.value);
   input.oninput = () => {
     saveDraft(database, input.value);

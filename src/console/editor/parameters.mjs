@@ -13,11 +13,11 @@ const TYPE_KEY = "type";
 
 /**
  * @param {string} name
- * @param {URLSearchParams} place
+ * @param {URLSearchParams} urlParams
  */
-function field(name, place) {
-  const input = element("input", { ariaLabel: name, value: place.get(name) ?? "", size: 14 });
-  const type = select(`Type of ${name}`, [AS_TYPED, TEXT, NULL], place.get(TYPE_KEY + name) ?? AS_TYPED);
+function field(name, urlParams) {
+  const input = element("input", { ariaLabel: name, value: urlParams.get(name) ?? "", size: 14 });
+  const type = select(`Type of ${name}`, [AS_TYPED, TEXT, NULL], urlParams.get(TYPE_KEY + name) ?? AS_TYPED);
   const value = () => {
     // 007 is a code, and would lose its zeros as a number.
     const number = type.value === AS_TYPED && !/^-?0\d/.test(input.value) ? readNumber(input.value) : null;
@@ -33,18 +33,18 @@ export class Parameters {
    * @type {Map<string, ReturnType<typeof field>>}
    */
   #fields = new Map();
-  #place;
+  #urlParams;
 
-  /** @param {URLSearchParams} place Has the first values. */
-  constructor(place) {
-    this.#place = place;
+  /** @param {URLSearchParams} urlParams Has the first values. */
+  constructor(urlParams) {
+    this.#urlParams = urlParams;
   }
 
   /** @param {string} text */
   #fieldsOf(text) {
     const names = new Set(tokens(text).filter((it) => /^[:@$?]./.test(it)));
     return [...names].slice(0, FIELDS_MAX).map((name) => {
-      const known = this.#fields.get(name) ?? field(name, this.#place);
+      const known = this.#fields.get(name) ?? field(name, this.#urlParams);
       this.#fields.set(name, known);
       return { name, ...known };
     });

@@ -43,7 +43,7 @@ export function countsOf(change) {
 }
 
 /**
- * Returns the places of the columns: the key, then those that have changed, then the rest. In a wide
+ * Returns the indexes of the columns: the key, then those that have changed, then the rest. In a wide
  * table, a change could otherwise lie beyond the right edge.
  * @param {string[]} columns
  * @param {string[]} key
@@ -192,11 +192,11 @@ function askToUndo(page, schema, commit) {
     roles.mirrored.clear();
   }
 
-  const place = element("div");
+  const container = element("div");
   const show = () => {
     // An earlier review may still be at work, and must not fill the new one.
     const output = element("div", { className: "stack" });
-    place.replaceChildren(output);
+    container.replaceChildren(output);
     fill(output, async () => {
       const tried = await tryUndo(page, schema, parts, roles, isByColumn);
       byColumn.hidden = !isByColumn && !tried.blocked.some(({ columns = [] }) => columns.length > 1);
@@ -231,14 +231,14 @@ function askToUndo(page, schema, commit) {
         isLog ? roles.logs.add(table) : roles.logs.delete(table),
       ),
     );
-  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...counters, ...logs, byColumn, place);
+  dialog(page.main, `Undo version ${commit.version} of ${page.database}?`, ...counters, ...logs, byColumn, container);
   show();
 }
 
 /** @param {Page} page */
 export async function commit(page) {
-  const { database, place, signal } = page;
-  const version = place.get("commit") ?? "";
+  const { database, params, signal } = page;
+  const version = params.get("commit") ?? "";
   if (!/^[1-9]\d*$/.test(version)) throw new Error(`There is no version ${version}.`);
   // The schema comes first, so that its position is not of a database that has replaced the commit's.
   const schema = await readSchema(page);

@@ -68,7 +68,7 @@ function narrowing(here) {
 }
 
 /**
- * @param {Record<string, string>} here The place of the newest commits.
+ * @param {Record<string, string>} here The URL parameters of the newest commits.
  * @param {string[]} tables
  */
 function jumps(here, tables) {
@@ -113,9 +113,9 @@ async function firstMatches({ database, signal }, options) {
 
 /** @param {Page} page */
 async function recent(page) {
-  const { database, place } = page;
-  const only = place.get("table");
-  const given = (/** @type {string[]} */ names) => [...place].filter(([name]) => names.includes(name));
+  const { database, params } = page;
+  const only = params.get("table");
+  const given = (/** @type {string[]} */ names) => [...params].filter(([name]) => names.includes(name));
   const here = { page: "History", database, ...Object.fromEntries(given(FILTER)) };
   const options = new URLSearchParams(given(["until", "around_ms", ...FILTER]));
   const { archive, version, commits, next, note: why } = await firstMatches(page, options);
@@ -136,7 +136,7 @@ async function recent(page) {
   const rows = commits.map((it) => [commitLink(database, it.version), changesOf(it), span(time(it.time_ms), "moment")]);
   const names = (await readSchema(page)).tables.filter((it) => it.type === "table").map((it) => it.name);
   const none = only
-    ? `No commit ${next === null ? "up to here" : `after version ${next}`} has changed ${only}${place.has("rows") ? " in that way" : ""}.`
+    ? `No commit ${next === null ? "up to here" : `after version ${next}`} has changed ${only}${params.has("rows") ? " in that way" : ""}.`
     : "The archive has no commit up to here.";
   parts.push(jumps(here, names), rows.length > 0 ? table(["Commit", "Changes", "Time"], rows) : note(none));
   if (next === null)
@@ -158,7 +158,7 @@ async function notable({ database, signal }) {
   /** @type {{ spans: Span[], commits: Notable[], faults: string[], notes?: string[] }} */
   const { spans, commits, faults, notes = [] } = await json(`${pathOf(database)}/archive?details`, { signal });
   const rows = commits.reverse().map((it) => {
-    // In another line, the same number is another commit.
+    // In another timeline, the same number is another commit.
     const isLive = spans.some(({ line, end }) => line === it.line && end === "open");
     const version = isLive ? commitLink(database, it.version) : `Version ${it.version} of line ${it.line}`;
     const sql = it.sql ? code(it.sql) : it.changes_schema ? "a change of the schema" : "";
@@ -176,10 +176,10 @@ async function notable({ database, signal }) {
 
 /** @param {Page} page */
 export async function history(page) {
-  const { main, database, caller, place } = page;
+  const { main, database, caller, params } = page;
   if (caller.roles[database] !== "admin") return main.append(note(`The history needs the role admin on ${database}.`));
 
-  const show = place.has("commit") ? commit : place.has("notable") ? notable : recent;
+  const show = params.has("commit") ? commit : params.has("notable") ? notable : recent;
   const tabs = [
     menuLink(RECENT, { page: "History", database, recent: "" }, show === recent),
     menuLink(NOTABLE, { page: "History", database, notable: "" }, show === notable),

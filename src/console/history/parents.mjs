@@ -20,11 +20,11 @@ const KEYS_SHOWN = 20;
  * @returns {Value[][]}
  */
 function restoredKeys({ from }, { columns, rows }) {
-  const places = from.map((name) => columns.indexOf(name));
+  const indexes = from.map((name) => columns.indexOf(name));
   const distinct = new Map();
   for (const { before, after } of rows) {
-    if (!before || (after && places.every((at) => isSame(before[at], after[at])))) continue;
-    const values = places.map((at) => before[at] ?? null);
+    if (!before || (after && indexes.every((at) => isSame(before[at], after[at])))) continue;
+    const values = indexes.map((at) => before[at] ?? null);
     if (!values.includes(null)) distinct.set(JSON.stringify(values), values);
   }
   return [...distinct.values()];

@@ -9,7 +9,7 @@
 import { Problem, count, run } from "../api.mjs";
 import { bar, element, heading, link, note, span, table as grid, warning } from "../dom.mjs";
 import { hasKey } from "../data/edits.mjs";
-import { placeOfRows } from "../data/filters.mjs";
+import { paramsOfRows } from "../data/filters.mjs";
 import { primaryKey } from "../schema.mjs";
 import { unshielded, withShields } from "./shields.mjs";
 import { integer, joined, literal, quoted, sql, where } from "../sql.mjs";
@@ -95,8 +95,8 @@ function rowLink(database, { table, expected }) {
   const names = namesOfKey(table);
   const values = names.map((name) => expected.get(name) ?? null);
   const text = `${table.name} ${names.map((name, at) => `${name} = ${literal(values[at]).slice(0, 60)}`).join(", ")}`;
-  const place = key.length > 0 && placeOfRows(database, table, key, values);
-  return place ? link(text, place, { target: "_blank" }) : text;
+  const params = key.length > 0 && paramsOfRows(database, table, key, values);
+  return params ? link(text, params, { target: "_blank" }) : text;
 }
 
 /**
@@ -153,7 +153,7 @@ export async function showBlocked(page, schema, blocked) {
 function watching(table, writes, number) {
   const log = quoted(`quire log ${number}`);
   const names = table.columns.filter((it) => !it.isGenerated).map((it) => it.name);
-  const places = ["old", "new"].flatMap((side) => names.map((_, at) => quoted(`${side} ${at}`)));
+  const logColumns = ["old", "new"].flatMap((side) => names.map((_, at) => quoted(`${side} ${at}`)));
   /** @type {(side: string | null) => Sql[]} */
   const valuesOf = (side) => names.map((name) => (side ? sql`${quoted(side, name)}` : sql`NULL`));
 
@@ -175,7 +175,7 @@ function watching(table, writes, number) {
       WHEN ${when} BEGIN INSERT INTO ${log} VALUES (${kind}, ${values}); END`;
   });
   const query = sql`SELECT count(*) OVER (), * FROM ${log} LIMIT ${integer(ROWS_SHOWN)}`;
-  return { table, names, setUp: [sql`CREATE TEMP TABLE ${log}(kind, ${joined(places)})`, ...triggers], query };
+  return { table, names, setUp: [sql`CREATE TEMP TABLE ${log}(kind, ${joined(logColumns)})`, ...triggers], query };
 }
 
 /**

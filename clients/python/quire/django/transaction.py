@@ -85,24 +85,24 @@ def _is_in_test_case(connection: Any) -> bool:
 
 
 def _run_once(connection: Any, work: Callable[[], T], run: retry.Run) -> T:
-    def note_commit() -> None:
+    def record_commit() -> None:
         run.is_committed = lambda: True
 
-    def note_conflict(execute: Callable[..., Any], *arguments: Any) -> Any:
+    def record_conflict(execute: Callable[..., Any], *arguments: Any) -> Any:
         try:
             return execute(*arguments)
         except Exception as error:
-            retry.note_error(error)
+            retry.record_error(error)
             raise
 
     with contextlib.ExitStack() as stack:
         with _taking_slot(connection) if run.takes_slot else contextlib.nullcontext():
             stack.enter_context(transaction.atomic(connection.alias))
         # This hook is the first one, so it runs even if a hook of the application fails.
-        connection.on_commit(note_commit)
+        connection.on_commit(record_commit)
 
         # The stack undoes these before it commits. So a hook can begin a transaction of its own.
-        stack.enter_context(connection.execute_wrapper(note_conflict))
+        stack.enter_context(connection.execute_wrapper(record_conflict))
         stack.enter_context(_as_outermost(connection))
         # A test may use Django's own backend for SQLite.
         if isinstance(connection.connection, Connection):

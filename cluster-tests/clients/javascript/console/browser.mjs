@@ -50,8 +50,8 @@ export async function leave(act) {
 }
 export const follow = (name) => leave(() => page.getByRole("link", { name, exact: true }).first().click());
 
-export async function visit(place) {
-  const url = `${node}/console#${new URLSearchParams({ database: "shop", ...place })}`;
+export async function visit(params) {
+  const url = `${node}/console#${new URLSearchParams({ database: "shop", ...params })}`;
   if (page.url() === url) await page.reload();
   else if (page.url().startsWith(node)) await leave(() => page.goto(url));
   else await page.goto(url);

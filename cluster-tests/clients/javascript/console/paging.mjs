@@ -54,15 +54,15 @@ async function noRowIsSkipped() {
     INSERT INTO pairs SELECT id, iif(id % 2, 'a', 'A'), id / 2 FROM mixed;
     CREATE VIEW seen AS SELECT id FROM mixed;
     CREATE VIEW broken AS SELECT * FROM gone`);
-  for (const [place, order] of [
+  for (const [params, order] of [
     [{ table: "mixed", sort: "x" }, "x, id"],
     [{ table: "mixed", sort: "x", descending: "" }, "x DESC, id DESC"],
     [{ table: "mixed", sort: "long" }, "long, id"],
     [{ table: "pairs" }, "b DESC, a COLLATE BINARY"],
     [{ table: "seen", sort: "id", descending: "" }, "id DESC"],
   ]) {
-    const expected = await ids(`SELECT id FROM ${place.table} ORDER BY ${order}`);
-    await visit({ page: "Data", ...place });
+    const expected = await ids(`SELECT id FROM ${params.table} ORDER BY ${order}`);
+    await visit({ page: "Data", ...params });
     for (const [turn, from] of [
       ["Next", 50],
       ["Next", 100],

@@ -157,7 +157,7 @@ for (const [error, expected] of [
   same(runs, expected, error?.message);
 }
 
-// The leader changes at each place of each form of a transaction, and `retrying` runs it again.
+// The leader changes at each step of each form of a transaction, and `retrying` runs it again.
 const db = drizzle({ client: shop });
 const insert = (on, name) => on.run(`INSERT INTO Author (name) VALUES ('${name}')`);
 const hooked = new PrismaQuire(urlOf("shop"));
