@@ -78,8 +78,8 @@ def main() -> None:
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     args = parser.parse_args()
     with stores.load_program() as load:
-        with stores.scratch(args.disk) as place:
-            woken = each_workload(load, stores.Quire(*place, args.quire.resolve()), wake_ups)
+        with stores.scratch(args.disk) as scratch:
+            woken = each_workload(load, stores.Quire(*scratch, args.quire.resolve()), wake_ups)
         with stores.scratch(args.disk) as (directory, running):
             cluster = start_counted(directory, running, args.quire)
             counted = each_workload(load, cluster, lambda pid: instructions_and_calls(directory, pid))

@@ -36,8 +36,8 @@ def start(directory: Path, running: contextlib.ExitStack, quire: Path, has_lease
 
 
 def gap(load: str, quire: Path, args: argparse.Namespace) -> float:
-    with stores.scratch(args.disk) as place:
-        cluster = start(*place, quire, args.leases)
+    with stores.scratch(args.disk) as scratch:
+        cluster = start(*scratch, quire, args.leases)
         leader = cluster.nodes[cluster.leader()]
         return float(subprocess.check_output([load, *cluster.flags, "-accounts=1", f"-kill={leader.pid}"], timeout=60))
 

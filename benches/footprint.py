@@ -30,7 +30,7 @@ def main() -> None:
     parser.add_argument("--disk", default="/var/tmp", help="a directory on the disk")
     args = parser.parse_args()
     with stores.load_program() as load, stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
-        whole, partial = (stores.Quire(*place, args.quire.resolve()) for place in (first, second))
+        whole, partial = (stores.Quire(*scratch, args.quire.resolve()) for scratch in (first, second))
         away = (partial.leader() + 1) % 3
         partial.nodes[away].kill()
         for cluster in (partial, whole):

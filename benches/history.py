@@ -119,14 +119,14 @@ def compare_with_earlier(load: str, args: argparse.Namespace) -> None:
 
     # Both programs restore the earlier one's archive, each time into a new cluster.
     with stores.scratch(args.disk) as (archive, _):
-        with stores.scratch(args.disk) as place:
-            fill_archive(load, stores.Quire(*place, args.earlier.resolve()), archive)
+        with stores.scratch(args.disk) as scratch:
+            fill_archive(load, stores.Quire(*scratch, args.earlier.resolve()), archive)
         ratios = []
         for turn in range(3):
             seconds = {}
             for program in (args.quire, args.earlier)[:: (-1) ** turn]:
-                with stores.scratch(args.disk) as place:
-                    cluster = stores.Quire(*place, program.resolve())
+                with stores.scratch(args.disk) as scratch:
+                    cluster = stores.Quire(*scratch, program.resolve())
                     seconds[program] = time_restore(cluster, archive, "--as-of", "latest")
             ratios.append(seconds[args.earlier] / seconds[args.quire])
     print(f"| rate of a restore, against the earlier program | {statistics.median(ratios):.2f}x |")
@@ -169,7 +169,7 @@ def run_measured(cluster: stores.Quire, bucket: Bucket, name: str, *words: objec
 
 def measure_tenants(program: Path, tenants: int, args: argparse.Namespace, rounds: int) -> dict[str, float]:
     """`rounds` is the number of writes to each tenant whose cost is counted."""
-    place, results = "s3://bench/quire", dict[str, float]()
+    destination, results = "s3://bench/quire", dict[str, float]()
     with stores.scratch(args.disk) as where:
         bucket = Bucket(*where, args.minio.resolve())
         with stores.scratch(args.disk) as first:
@@ -177,7 +177,7 @@ def measure_tenants(program: Path, tenants: int, args: argparse.Namespace, round
             timed(cluster, "sql", "--create", "template", "CREATE TABLE t(n)")
             for number in range(tenants):
                 timed(cluster, "database", "copy", "template", f"t_{number}")
-            timed(cluster, "archive", "on", "--all", place)
+            timed(cluster, "archive", "on", "--all", destination)
             write_quietly(cluster, tenants, 1)
 
             if rounds:
@@ -188,12 +188,12 @@ def measure_tenants(program: Path, tenants: int, args: argparse.Namespace, round
                 results["quiet tenants, listings"] = counts["LIST"]
                 results["quiet tenants, writes"] = counts["PUT"] + counts["POST"]
                 results["quiet tenants, median of the worst lag in ms"] = 1000 * statistics.median(lags)
-            timed(cluster, "archive", "on", "--all", place)
+            timed(cluster, "archive", "on", "--all", destination)
 
         with stores.scratch(args.disk) as second:
             cluster = stores.Quire(*second, program.resolve())
-            results |= run_measured(cluster, bucket, "verify", "archive", "verify", "--all", place)
-            results |= run_measured(cluster, bucket, "restore", "restore", "--all", place, "--as-of", "latest")
+            results |= run_measured(cluster, bucket, "verify", "archive", "verify", "--all", destination)
+            results |= run_measured(cluster, bucket, "restore", "restore", "--all", destination, "--as-of", "latest")
     return results
 
 
@@ -229,13 +229,13 @@ def main() -> None:
             compare_with_earlier(load, args)
             return
         with stores.scratch(args.disk) as first, stores.scratch(args.disk) as second:
-            plain, archived = (stores.Quire(*place, args.quire.resolve()) for place in (first, second))
+            plain, archived = (stores.Quire(*scratch, args.quire.resolve()) for scratch in (first, second))
             archive = archive_peers(archived)
             compare_rates(load, archived, plain, "no archive", args.rounds)
             measure_lag(load, archived, archive)
             count_idle_calls(archived, archive)
-        with stores.scratch(args.disk) as place:
-            compare_restores(load, stores.Quire(*place, args.quire.resolve()), place[0] / "archive")
+        with stores.scratch(args.disk) as scratch:
+            compare_restores(load, stores.Quire(*scratch, args.quire.resolve()), scratch[0] / "archive")
 
 
 if __name__ == "__main__":

@@ -14,16 +14,16 @@ WORKLOADS = ["insert:1", "insert:64"]
 
 
 def rates(load: str, libraries: object, args: argparse.Namespace) -> list[float]:
-    with stores.scratch(args.disk) as place:
-        flags, _ = stores.demos(*place, libraries)
+    with stores.scratch(args.disk) as scratch:
+        flags, _ = stores.demos(*scratch, libraries)
         lines = subprocess.check_output([load, *flags, "-accounts=1", f"-seconds={args.seconds}", *WORKLOADS], timeout=600)
         return [json.loads(line)["rate"] for line in lines.splitlines()]
 
 
 def memory(load: str, libraries: object, args: argparse.Namespace) -> list[float]:
     """Returns the largest process's MiB after 1 GB of inserts, and its peak."""
-    with stores.scratch(args.disk) as place:
-        flags, processes = stores.demos(*place, libraries)
+    with stores.scratch(args.disk) as scratch:
+        flags, processes = stores.demos(*scratch, libraries)
         subprocess.check_output([load, *flags, "-accounts=1", "large:1:4000"], timeout=1200)
         return [max(stores.memory_bytes(it, field) for it in processes) / 2**20 for field in ("VmRSS", "VmHWM")]
 

@@ -154,8 +154,8 @@ def run_apart(
 ) -> Iterator[tuple[str, Round]]:
     for turn in range(args.rounds):
         for name in in_turn(list(contestants), turn):
-            with stores.scratch(args.disk) as place:
-                for result in run_workloads(program, contestants[name](*place), args.workloads, args):
+            with stores.scratch(args.disk) as scratch:
+                for result in run_workloads(program, contestants[name](*scratch), args.workloads, args):
                     yield name, result
 
 

@@ -96,10 +96,10 @@ def quire(cluster: stores.Quire, *words: str) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def wait_until_folded(cluster: stores.Quire) -> None:
+def wait_for_checkpoint(cluster: stores.Quire) -> None:
     running = [node for node, process in enumerate(cluster.nodes) if process.poll() is None]
     wait_for("the checkpoints", lambda: all(cluster.metric(it, "quire_pages_overlay_bytes") == 0 for it in running))
-    # The record follows the folds.
+    # The record follows the databases' checkpoints.
     time.sleep(3)
 
 
@@ -134,13 +134,13 @@ def token_cost(cluster: stores.Quire, count: int) -> dict[str, float]:
     ]
     user = {"name": "tenants", "password_hash": None, "roles": {"t_*": "write"}, "tokens": tokens}
     leader.call("PUT", "/accounts", json.dumps({"access": "open", "users": [user]}))
-    wait_until_folded(cluster)
+    wait_for_checkpoint(cluster)
     return {"a new token, µs": cost(process, lambda _: leader.call("POST", "/users/tenants/tokens"), 500)}
 
 
 def quiet_writes(cluster: stores.Quire, count: int) -> dict[str, float]:
     """Each write or drop is followed by a pause, which makes a checkpoint due."""
-    wait_until_folded(cluster)
+    wait_for_checkpoint(cluster)
     leader, process = leader_of(cluster)
     began, before = time.monotonic(), written_bytes(process)
     for turn in range(8):
@@ -186,14 +186,14 @@ def new_member(cluster: stores.Quire) -> dict[str, float]:
 def measure(program: Path, count: int, disk: str) -> dict[str, float]:
     # With a short log, the new member needs a snapshot at both sizes.
     os.environ.update(QUIRE_LIMITS__LOG_KEEP_BYTES="4MiB", QUIRE_LIMITS__OPEN_DATABASES="1000")
-    with stores.scratch(disk) as place:
-        cluster = stores.Quire(*place, program)
+    with stores.scratch(disk) as scratch:
+        cluster = stores.Quire(*scratch, program)
         for_each(leader_of(cluster)[0].create, range(count))
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
         results = write_costs(cluster) | token_cost(cluster, count) | quiet_writes(cluster, count)
         results["the leader's memory, MiB"] = stores.memory_bytes(leader_of(cluster)[1]) / MIB
         results |= migration(cluster, count)
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
         return results | failover(cluster) | new_member(cluster)
 
 
@@ -219,19 +219,19 @@ def check_rows(node: Node, written: range, rows: int) -> None:
 def hold_many(args: argparse.Namespace) -> None:
     os.environ.update(QUIRE_LIMITS__LOG_KEEP_BYTES="4MiB")
     written = range(0, 100_000, 100)
-    with stores.scratch(args.disk) as place:
-        cluster = stores.Quire(*place, args.quire)
+    with stores.scratch(args.disk) as scratch:
+        cluster = stores.Quire(*scratch, args.quire)
         leader, first = leader_of(cluster)
         for_each(lambda number: leader.call("PUT", f"/db/{tenant(number)}"), range(100_000))
         for_each(leader.create, written)
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
 
         # One member misses so many writes that it needs a snapshot. Without it, the kill leaves no quorum.
         killed = cluster.leader()
         absent = (killed + 1) % 3
         cluster.nodes[absent].kill()
         for_each(lambda number: leader.sql(tenant(number), "INSERT INTO note VALUES(zeroblob(60000))"), written)
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
         peak = stores.memory_bytes(first, "VmHWM")
         first.kill()
         began = time.monotonic()
@@ -253,8 +253,8 @@ def hold_many(args: argparse.Namespace) -> None:
         print(f"| snapshots | {(cluster.directory / 'log').read_text().count('the snapshot is installed')} |")
 
 
-def time_folds(args: argparse.Namespace, files_max: int) -> float:
-    """Returns the seconds of a lone node's checkpoint. Below 256 open files, it has one thread."""
+def time_checkpoint(args: argparse.Namespace, files_max: int) -> float:
+    """Returns the seconds of a single node's checkpoint. Below 256 open files, it has one thread."""
     slow = ["strace", "-f", "--seccomp-bpf", "-o/dev/null", "-efsync,fdatasync"]
     slow += ["-einject=fsync,fdatasync:delay_enter=2000", "setpriv", "--pdeathsig=KILL"]
     [address] = stores.free_addresses(1)
@@ -289,13 +289,13 @@ def write_in_rounds(cluster: stores.Quire, busy: range, rounds: int, after_each:
 
 def archive(args: argparse.Namespace) -> None:
     busy, plain_rounds, rounds = range(args.tenants // 2), 13, 24
-    with stores.scratch(args.disk) as place:
-        cluster = stores.Quire(*place, args.quire)
+    with stores.scratch(args.disk) as scratch:
+        cluster = stores.Quire(*scratch, args.quire)
         leader, process = leader_of(cluster)
         for_each(leader.create, range(args.tenants))
         # The first round opens the tenants' connections.
         write_in_rounds(cluster, busy, 1, lambda: None)
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
         plain = write_in_rounds(cluster, busy, plain_rounds - 1, lambda: None)
         files = cluster.directory / "archive"
         began = time.monotonic()
@@ -328,13 +328,13 @@ def archive(args: argparse.Namespace) -> None:
 
 
 def copy(args: argparse.Namespace) -> None:
-    with stores.scratch(args.disk) as place:
-        cluster = stores.Quire(*place, args.quire)
+    with stores.scratch(args.disk) as scratch:
+        cluster = stores.Quire(*scratch, args.quire)
         leader, _ = leader_of(cluster)
         leader.create(0)
         for _ in range(500):
             leader.sql(tenant(0), "INSERT INTO tag VALUES(randomblob(1000000))")
-        wait_until_folded(cluster)
+        wait_for_checkpoint(cluster)
 
         began, longest = time.monotonic(), 0.0
         with ThreadPoolExecutor(1) as pool:
@@ -369,7 +369,7 @@ def main() -> None:
     elif args.copy:
         copy(args)
     elif args.folds:
-        one, many = (time_folds(args, files_max) for files_max in (255, 4096))
+        one, many = (time_checkpoint(args, files_max) for files_max in (255, 4096))
         print(f"| a checkpoint of {args.tenants:,} tenants | {many:.1f} s, {one / many:.1f}x as fast as one thread |")
     else:
         compare(args)

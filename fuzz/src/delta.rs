@@ -87,8 +87,8 @@ impl World {
         let name = DatabaseName::new("db").expect("a name");
         let disk = Arc::new(FakeDisk::unrecorded());
         disk.create_dir("databases").expect("a directory");
-        let place = Place { index: 1, ordinal: 0 };
-        let store = Store::alone(disk, 1, name, PAGE_SIZE, Point::default(), place);
+        let position = Place { index: 1, ordinal: 0 };
+        let store = Store::alone(disk, 1, name, PAGE_SIZE, Point::default(), position);
         let mut world = World { store, pages: Vec::new(), index: 1, given: Vec::new() };
         let mut first = Made { header: world.header(4), changes: Vec::new() };
         for number in 1..=4_u8 {
@@ -218,7 +218,7 @@ impl World {
         made.header.digest_after = digest;
     }
 
-    fn place(&mut self) -> Place {
+    fn next_position(&mut self) -> Place {
         self.index += 1;
         Place { index: self.index, ordinal: 1 }
     }
@@ -228,9 +228,9 @@ impl World {
         header: &DeltaHeader,
         bytes: &[u8],
     ) -> Result<ApplyOutcome, PagesError> {
-        let place = self.place();
+        let position = self.next_position();
         self.given = bytes[DeltaHeader::BYTES..].to_vec();
-        self.store.apply(header, bytes, place)
+        self.store.apply(header, bytes, position)
     }
 
     fn apply_parts(
@@ -255,10 +255,10 @@ impl World {
             let number = number as u32 + u32::from(input.rarely(16));
             let last = number as usize + 1 == count || input.rarely(16);
             let part = Part { database: 1, id: made.header.id, number, last, bytes };
-            let place = self.place();
+            let position = self.next_position();
             given.extend_from_slice(bytes);
             self.given = given.get(DeltaHeader::BYTES..).unwrap_or_default().to_vec();
-            outcome = self.store.apply_part(&part, place, &Applied::default())?;
+            outcome = self.store.apply_part(&part, position, &Applied::default())?;
             if outcome != ApplyOutcome::Staged {
                 return Ok(outcome);
             }

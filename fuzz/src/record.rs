@@ -114,8 +114,8 @@ fn page_size(input: &mut Input<'_>) -> u32 {
     if input.rarely(4) { input.odd_u32() } else { 512 }
 }
 
-/// Appends the position of a database: version, page count, digest, delta id, place in the log.
-fn put_folded(out: &mut Vec<u8>, input: &mut Input<'_>) {
+/// Appends the position of a database: version, page count, digest, delta id, log position.
+fn put_checkpointed(out: &mut Vec<u8>, input: &mut Input<'_>) {
     out.extend_from_slice(&input.odd().to_le_bytes());
     let pages = if input.rarely(3) { input.odd_u32() } else { input.below(3) as u32 };
     out.extend_from_slice(&pages.to_le_bytes());
@@ -147,7 +147,7 @@ fn record(input: &mut Input<'_>) -> Vec<u8> {
         let name = name(input);
         put_text(&mut out, name, input);
         out.extend_from_slice(&page_size(input).to_le_bytes());
-        put_folded(&mut out, input);
+        put_checkpointed(&mut out, input);
     }
     sealed(out, input)
 }
@@ -174,7 +174,7 @@ fn install_record(input: &mut Input<'_>) -> Vec<u8> {
 fn checkpoint_file(input: &mut Input<'_>) -> Vec<u8> {
     let mut out = b"QUIRECK1".to_vec();
     out.extend_from_slice(&id(input).to_le_bytes());
-    put_folded(&mut out, input);
+    put_checkpointed(&mut out, input);
     out.extend_from_slice(&page_size(input).to_le_bytes());
     let pages = input.below(3);
     put_count(&mut out, pages, input);

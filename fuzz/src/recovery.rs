@@ -162,8 +162,8 @@ fn put_u64(out: &mut [u8], at: usize, value: u64) {
 
 /// Sets the checksum of a record. The checksum also covers the segment's number and the offset.
 fn seal_record(record: &mut [u8], segment: u64, offset: usize) {
-    let place = [segment.to_le_bytes(), (offset as u64).to_le_bytes()].concat();
-    let crc = crc32c::crc32c_append(crc32c::crc32c(&place), &record[4..]);
+    let location = [segment.to_le_bytes(), (offset as u64).to_le_bytes()].concat();
+    let crc = crc32c::crc32c_append(crc32c::crc32c(&location), &record[4..]);
     put_u32(record, 0, crc);
 }
 

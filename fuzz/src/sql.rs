@@ -174,8 +174,8 @@ struct World {
 fn store(disk: &FakeDisk) -> Arc<Store> {
     disk.create_dir("databases").expect("a directory");
     let name = DatabaseName::new("db").expect("a name");
-    let place = Place { index: 1, ordinal: 0 };
-    Store::alone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), place)
+    let position = Place { index: 1, ordinal: 0 };
+    Store::alone(Arc::new(disk.clone()), 1, name, 1024, Point::default(), position)
 }
 
 fn connect(store: &Arc<Store>, space: &Arc<TempSpace>, view: View, shared: bool) -> Connection {
@@ -279,9 +279,10 @@ impl World {
             assert!(outgoing.part.is_none(), "it is small");
             self.index += 1;
             let header = DeltaHeader::decode(&mut Reader::new(&outgoing.bytes)).expect("a header");
-            let place = Place { index: self.index, ordinal: 1 };
+            let position = Place { index: self.index, ordinal: 1 };
             for store in [&self.leader, &self.follower] {
-                let outcome = store.apply(&header, &outgoing.bytes, place).expect("a good delta");
+                let outcome =
+                    store.apply(&header, &outgoing.bytes, position).expect("a good delta");
                 assert_eq!(outcome, ApplyOutcome::Applied);
             }
         }

@@ -30,10 +30,11 @@ fn step(writer: &Connection, step: usize) {
     }
 }
 
-/// Before a fold overwrites a page of the base, it keeps the old image for open readers.
+/// Before a checkpoint overwrites a page of the base, it keeps the old image for open readers.
 ///
-/// A fold may begin with readers both below and above the version of the base. All of them must use
-/// the kept images. From the changing base file they would get a page that is too new or damaged.
+/// A checkpoint may begin with readers both below and above the version of the base. All of them
+/// must use the kept images. From the changing base file they would get a page that is too new or
+/// damaged.
 #[test]
 fn every_reader_sees_its_version_at_every_step_of_every_fold() {
     let mut replicas = Replicas::new();
@@ -150,7 +151,8 @@ fn after_a_checkpoint_both_have_the_same_ordinary_sqlite_file() {
         for round in 0..8 {
             step(&writer, round);
             replicas.replicate();
-            // The leader folds more often than the follower. Their files must still end up equal.
+            // The leader checkpoints more often than the follower. Their files must still end up
+            // equal.
             replicas.leader.checkpoint();
         }
         run(&writer, "CREATE VIRTUAL TABLE f USING fts5(x); INSERT INTO f VALUES('quire')");
@@ -194,7 +196,11 @@ fn a_catalog_opened_again_is_where_it_was() {
     replicas.replicate();
     let again = Member::open(replicas.leader.disk.clone());
     assert_eq!((again.store.applied(), again.store.head()), (point, point));
-    assert_eq!(again.store.place().index, replicas.index - 1, "the entry of the folded delta");
+    assert_eq!(
+        again.store.place().index,
+        replicas.index - 1,
+        "the entry of the checkpointed delta"
+    );
     assert_eq!(
         (again.catalog.recorded(), again.catalog.applied().clone()),
         (covered.clone(), covered)
@@ -252,8 +258,8 @@ fn a_disk_error_at_any_call_of_a_checkpoint_loses_nothing() {
     }
 }
 
-/// A disk error interrupts a fold, and then the node finds damage. The next checkpoint must not
-/// remove the NAME.ckpt that the half-copied base still needs.
+/// A disk error interrupts a checkpoint, and then the node finds damage. The next checkpoint must
+/// not remove the NAME.ckpt that the half-copied base still needs.
 #[test]
 fn a_half_copied_base_keeps_its_checkpoint_file() {
     let mut replicas = Replicas::new();
@@ -359,7 +365,7 @@ fn large() -> (Replicas, Connection, common::hook::HookDisk) {
 }
 
 /// When the disk has no room for a reader's old page images, the node marks that reader as too old.
-/// Later folds keep no page images for it.
+/// Later checkpoints keep no page images for it.
 #[test]
 fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     let (mut replicas, writer, hook) = large();
@@ -389,7 +395,7 @@ fn a_reader_that_is_too_old_is_told_so_and_costs_nothing_more() {
     replicas.leader.checkpoint();
     replicas.leader.catalog.room().set(Room::UNKNOWN, 0, 0);
     hook.clear();
-    assert!(told.load(Ordering::Relaxed) > 4 * 75, "the fold writes 75 MiB, one at a time");
+    assert!(told.load(Ordering::Relaxed) > 4 * 75, "the checkpoint writes 75 MiB, one at a time");
     assert_eq!(store.damage(), None);
     let error = common::fails(&old, "SELECT sum(length(x)) FROM t");
     assert!(matches!(error.cause.as_deref(), Some(PagesError::SnapshotTooOld)), "{error:?}");
@@ -481,9 +487,9 @@ fn a_dropped_snapshot_that_reads_past_the_end_is_no_damage() {
     assert_eq!(query(&reader, "SELECT count(*) FROM t"), [["3"]]);
 }
 
-/// A reader finds no image of a page in the overlay, so it reads the base. A whole fold can happen
-/// between these two steps. The page in the base then matches its hash, but belongs to a newer
-/// version. The reader must still get the page of its own version.
+/// A reader finds no image of a page in the overlay, so it reads the base. A whole checkpoint can
+/// happen between these two steps. The page in the base then matches its hash, but belongs to a
+/// newer version. The reader must still get the page of its own version.
 #[test]
 fn a_fold_that_overtakes_a_read() {
     for page in 1..=12 {

@@ -240,7 +240,8 @@ fn a_stock_sqlite_reads_the_live_file_and_cannot_write_it() {
     assert_eq!(count().unwrap(), 1);
     stock.execute_batch("INSERT INTO t VALUES(2)").unwrap_err();
     run(&writer, "INSERT INTO t VALUES(3)");
-    // A checkpoint skips this database while stock SQLite reads it. The next checkpoint folds it.
+    // A checkpoint skips this database while stock SQLite reads it. The next checkpoint includes
+    // it.
     stock.execute_batch("BEGIN; SELECT * FROM t").unwrap();
     commit(3).unwrap();
     assert!(store.is_checkpoint_blocked());

@@ -10,7 +10,7 @@ use regex::Regex;
 const ORDER: [&str; 10] =
     ["metrics", "tls", "sqlite", "raft", "member", "backup", "access", "server", "node", "cli"];
 
-/// Places of the commands, which no node or simulation runs.
+/// Modules of the commands, which no node or simulation runs.
 const COMMANDS: [&str; 1] = ["cli"];
 
 struct Source {

@@ -1,13 +1,13 @@
 //! Damages files of stopped nodes, and starts the nodes again. A file is cut, emptied, removed or
 //! changed, as by a bad disk, a person or a bad copy. The file belongs to a follower, the leader, a
-//! lone node (a cluster of one), or all three nodes. If a node refuses to start, the test follows
+//! single node, or all three nodes. If a node refuses to start, the test follows
 //! the advice in the node's last log line. A *drill* tests one combination of file, damage and
 //! node.
 //!
 //! [`super::super::storage::damage`] tests many more kinds of damage, on a disk in memory. Here the
 //! files, the processes and the messages for the operator are real.
 //!
-//! *Invariant*: no acknowledged row is lost, except on a lone node with `--accept-loss`. A node
+//! *Invariant*: no acknowledged row is lost, except on a single node with `--accept-loss`. A node
 //! that does not serve says why, and what to do.
 
 use std::collections::BTreeMap;
@@ -51,7 +51,7 @@ const REPLACEABLE: [&str; 6] = [
 
 const HOWS: [&str; 4] = ["flipped", "cut", "emptied", "removed"];
 
-const NODES: [&str; 4] = ["a follower", "the leader", "a lone node", "all"];
+const NODES: [&str; 4] = ["a follower", "the leader", "a single node", "all"];
 
 pub const DRILLS: u64 = (FILES.len() * HOWS.len() * NODES.len()) as u64;
 
@@ -134,7 +134,7 @@ impl Drill {
 
 /// Runs one drill and returns its outcome. An outcome that breaks the invariant is an error.
 async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static str> {
-    let nodes = if node == "a lone node" { 1 } else { 3 };
+    let nodes = if node == "a single node" { 1 } else { 3 };
     let mut drill = Drill { cluster: Cluster::start_with(Options::new(nodes)).await?, rows: 0 };
     let create = "CREATE TABLE t(id INTEGER PRIMARY KEY, x)";
     drill.cluster.client()?.database("shop").execute(create, vec![]).await?;
@@ -193,7 +193,7 @@ async fn drill(node: &str, file: &str, how: &str, seed: u64) -> Result<&'static 
 
 /// Waits until the rows are readable and all members vote. Follows the advice of each node that
 /// refuses to start. Returns `false` if no node serves in time, or if the test cannot fix a
-/// refusal. The two fixes are `--accept-loss` for a lone node, and emptying the directory of the
+/// refusal. The two fixes are `--accept-loss` for a single node, and emptying the directory of the
 /// only damaged node of three.
 async fn until_well(
     drill: &mut Drill,
@@ -289,7 +289,7 @@ fn hurt_file(dir: &Path, file: &str, how: &str, chance: &Chance) -> Result<()> {
         return Ok(fs::remove_dir_all(path)?);
     }
     if file == "promises" && !path.exists() {
-        // A lone node has no `promises` file, because there are no other voters to remember.
+        // A single node has no `promises` file, because there are no other voters to remember.
         return Ok(());
     }
     let opened = fs::File::options().read(true).write(true).open(&path)?;

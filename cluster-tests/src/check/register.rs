@@ -200,7 +200,7 @@ struct Register<'a> {
     effects: Vec<Effect>,
     /// For each value, the indexes of the effects that write it.
     leading_to: BTreeMap<Value, Vec<usize>>,
-    /// Pending operations, as indexes into `events`. `None` is a free position.
+    /// Pending operations, as indexes into `events`. `None` is a free slot.
     places: Vec<Option<usize>>,
     states: States,
     looked_at: usize,

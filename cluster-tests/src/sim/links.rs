@@ -1,4 +1,4 @@
-//! Distance and silent cuts between the machines of a simulation.
+//! Distance and black holes between the machines of a simulation.
 //!
 //! A partition of turmoil refuses new connections, from which followers conclude that their leader
 //! has died. A real cut gives no such hint: packets vanish, and TCP sends them again later. So a
@@ -44,7 +44,7 @@ pub struct Silence {
 }
 
 impl Silence {
-    /// Silences the place `number` in a cluster of `places`.
+    /// Puts a black hole around the machine `number`, in a cluster of `places`.
     pub fn begin(sim: &Sim<'_>, kind: Kind, number: NodeId, places: NodeId) -> Silence {
         let mut others: Vec<String> = (1..=places).filter(|n| *n != number).map(host).collect();
         if kind == Kind::Frozen {
@@ -56,7 +56,7 @@ impl Silence {
         Silence { kind, host: host(number), others }
     }
 
-    /// Cuts only the link between two places.
+    /// Cuts only the link between two machines.
     pub fn between(sim: &Sim<'_>, a: NodeId, b: NodeId) -> Silence {
         sim.hold(host(a), host(b));
         Silence { kind: Kind::CutOff, host: host(a), others: vec![host(b)] }

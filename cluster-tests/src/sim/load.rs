@@ -23,8 +23,8 @@ use crate::check::{BankOp, Event, ListOp, Outcome, RegisterOp, SetOp};
 /// The database that the workers use.
 pub const DATABASE: &str = "shop";
 
-/// Two more databases, so that a checkpoint has several folds, and a snapshot can keep files. The
-/// second one is written so rarely that a member's absence may or may not leave it unchanged.
+/// Two more databases, so that a checkpoint writes several bases, and a snapshot can keep files.
+/// The second one is written so rarely that a member's absence may or may not leave it unchanged.
 const NEIGHBOURS: [(&str, Duration); 2] =
     [("busy", Duration::from_secs(1)), ("quiet", Duration::from_secs(15))];
 
@@ -70,7 +70,7 @@ impl Mix {
         neighbours: &NEIGHBOURS,
         lease_reads: true,
     };
-    /// Lone statements, which show a stale read, and a lost or repeated write.
+    /// Single statements, which show a stale read, and a lost or repeated write.
     pub const LIGHT: Mix = Mix { workers: &[0, 0, 4, 6], ..Mix::NONE };
     pub const NONE: Mix = Mix { workers: &[], neighbours: &[], lease_reads: false };
 }
@@ -343,7 +343,7 @@ impl Worker {
                     == SESSION_NO_TIME_LIMIT
                     && Duration::from_millis(session.since_ms) >= MIGRATION_SILENCE_MAX
                 {
-                    self.load.trace.note(|| format!("a migration is silent: {session:?}"));
+                    self.load.trace.note(|| format!("a migration is idle: {session:?}"));
                     node.end_session(session.id).await?;
                 }
             }

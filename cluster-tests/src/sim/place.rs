@@ -1,5 +1,5 @@
-//! In the simulation, a *place* is one machine: its host in the simulated network, its disk, its
-//! clock, and its running node, if any.
+//! One machine of the simulation: its host in the simulated network, its disk, its clock, and its
+//! running node, if any.
 //!
 //! *Invariant*: only the disk's content survives a crash and reaches the next start.
 
@@ -61,10 +61,10 @@ pub fn address(id: NodeId) -> String {
 
 pub struct Place {
     /// Number in the host's name. It is also the node's id, except after [`Place::replace`] and in
-    /// a place that [`Place::twin`] created.
+    /// a machine that [`Place::twin`] created.
     pub number: NodeId,
     seed: u64,
-    /// Number of places in the cluster.
+    /// Number of machines in the cluster.
     places: NodeId,
     program: Option<Program>,
     /// Schema directory of the next start, from [`Place::deploy`].
@@ -106,7 +106,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// Creates a place with an empty disk. Node 1 founds the cluster, and the others join.
+    /// Creates a machine with an empty disk. Node 1 founds the cluster, and the others join.
     pub fn new(
         number: NodeId,
         places: NodeId,
@@ -210,7 +210,7 @@ impl Place {
         self.copy.replace(Some(self.disk().cut(Cut::Keep)));
     }
 
-    /// Creates another place with the same node id and a copy of this place's disk.
+    /// Creates another machine with the same node id and a copy of this machine's disk.
     pub fn twin(&self, number: NodeId) -> Rc<Place> {
         let twin = Place::new(number, self.places, self.seed, self.program.clone(), &self.trace);
         twin.node.set(self.node.get());
@@ -223,8 +223,8 @@ impl Place {
     /// description of what was done.
     pub fn restore(&self) -> &'static str {
         let Some(copy) = self.copy.take() else { return "nothing" };
-        // A stamp on a disk without birth times makes the node unsure. Without a stamp, the other
-        // members' memory must expose the copy.
+        // With a stamp but no birth times, the node knows that it may be a copy. Without a stamp,
+        // the other members' memory must expose the copy.
         if self.starts.get().is_multiple_of(2) {
             let _ = quire_disk::replace(&copy, "stamp", b"1.000000000\n");
         }
@@ -303,7 +303,7 @@ impl Place {
         self.timeouts.replace(Some(timeouts));
     }
 
-    /// A vacant machine starts no node. It refuses connections, whereas a crashed one is silent.
+    /// A vacant machine starts no node. It refuses connections, whereas a crashed one drops them.
     pub fn set_vacant(&self, is_vacant: bool) {
         self.is_vacant.set(is_vacant);
     }

@@ -4,7 +4,7 @@
 //! complete, and must have been sent by a client. No acknowledged transaction may be missing.
 //!
 //! A *cut* is one such power failure, and a *sweep* is a series of cuts. There are three sweeps:
-//! for a lone node, for three nodes at once, and for a follower that receives a snapshot.
+//! for a single node, for three nodes at once, and for a follower that receives a snapshot.
 //!
 //! *Invariant*: the disk calls of a run are recorded once. Each cut builds new disks from the calls
 //! up to some moment, and leaves the recording unchanged.
@@ -73,7 +73,7 @@ fn sweep(
     Ok(counts)
 }
 
-/// Checks `cuts` power cuts of a lone node.
+/// Checks `cuts` power cuts of a single node.
 pub fn alone(seed: u64, cuts: u64) -> Result<Counts> {
     let record = |seed| on_a_stopped_clock(record_alone(seed));
     sweep("cuts of one node", seed, cuts, record, |run, tick, cut| {
@@ -226,7 +226,7 @@ pub(super) async fn record_reception(seed: u64) -> Result<Run> {
     Ok(Run { ledger, disks, from, to })
 }
 
-/// Starts the lone node, checks its content, and checks that it takes a write.
+/// Starts the single node, checks its content, and checks that it takes a write.
 async fn opens(mut nodes: Trio, ledger: &Ledger, bounds: &Bounds) -> Result<()> {
     nodes.try_run(1).await.context("the node does not open")?;
     let member = run::leader(&nodes).await;

@@ -8,11 +8,12 @@
 //! like a write that a power failure interrupted (a *torn write*). The node must not mistake a
 //! damaged record for a torn write if a valid record follows.
 //!
-//! There are four series of cases: for a lone node, one of three nodes, a follower that receives a
-//! snapshot, and all three nodes (`all`). In the second and third series, a damaged node that
+//! There are four series of cases: for a single node, one of three nodes, a follower that receives
+//! a snapshot, and all three nodes (`all`). In the second and third series, a damaged node that
 //! starts must end with the same database files as its peers.
 //!
-//! *Invariant*: the expected content of a lone node is read from a copy of its undamaged directory.
+//! *Invariant*: the expected content of a single node is read from a copy of its undamaged
+//! directory.
 
 mod all;
 
@@ -35,7 +36,7 @@ use crate::memory::{Trio, until};
 
 pub use all::all_three;
 
-/// Number of damage cases that are tried on one recorded run of a lone node.
+/// Number of damage cases that are tried on one recorded run of a single node.
 const DAMAGES_OF_A_RUN: u64 = 400;
 
 /// Number of damage cases that are tried on one recorded run of three nodes.
@@ -68,7 +69,7 @@ struct Damage {
     to: u64,
 }
 
-/// Checks `damages` cases in which a file of a lone node is damaged.
+/// Checks `damages` cases in which a file of a single node is damaged.
 pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     let mut counts = Counts::new();
     let mut done = 0;
@@ -103,8 +104,8 @@ pub fn alone(seed: u64, damages: u64) -> Result<Counts> {
     Ok(counts)
 }
 
-/// Records a run of a lone node, and returns four images of its data directory. The first image is
-/// taken after the clean stop, and the second after a random power cut. Each of the other two is
+/// Records a run of a single node, and returns four images of its data directory. The first image
+/// is taken after the clean stop, and the second after a random power cut. Each of the other two is
 /// taken, by random choice, after a power cut during a checkpoint or after the clean stop.
 fn images(seed: u64) -> Result<(Run, Vec<Image>)> {
     let run = on_a_stopped_clock(cuts::record_alone(seed))?;

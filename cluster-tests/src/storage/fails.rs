@@ -3,7 +3,7 @@
 //! power, and restarts the nodes on disks that no longer fail. The nodes must hold all acknowledged
 //! transactions, and no transaction that was never sent.
 //!
-//! The failing disk belongs to a lone node, a lone node that is starting, or the leader or a
+//! The failing disk belongs to a single node, a single node that is starting, or the leader or a
 //! follower of three nodes.
 //!
 //! *Invariant*: an unacknowledged transaction is either complete or absent.
@@ -234,7 +234,7 @@ async fn work(
         if dice.below(6) == 0 {
             tokio::time::sleep(Duration::from_millis(dice.below(700))).await;
         }
-        // A lone node that has stopped gives no more answers.
+        // A single node that has stopped gives no more answers.
         if given_up > 3 && nodes.disks.len() == 1 {
             break;
         }

@@ -29,7 +29,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// Writes lone statements and transactions in turn, until [`Writer::stop`].
+    /// Writes single statements and transactions in turn, until [`Writer::stop`].
     pub async fn run(self: Rc<Writer>, seed: u64) -> turmoil::Result {
         let options = Options {
             dial: Arc::new(Outside),

@@ -11,7 +11,7 @@ pub const SETUP: [&str; 5] = [
     "CREATE TABLE own(x)",
 ];
 
-/// Stands in a statement for the place at which the node can learn of the fault. Its value is 1.
+/// Stands in a statement for the point at which the node can learn of the fault. Its value is 1.
 const MOMENT: &str = "{moment}";
 
 // The changes of the other client.

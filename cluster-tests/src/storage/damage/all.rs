@@ -149,7 +149,7 @@ async fn judge(
     for node in nodes.nodes.values() {
         told(&Reader::local(node.member()), ledger).await?;
     }
-    // A silent node takes no part until the other members have removed its vote. That needs a
+    // A recovering node takes no part until the other members have removed its vote. That needs a
     // quorum, so the case ends here if fewer than two running nodes can take part.
     let forgot = |wrong: String| wrong.contains("forgotten");
     let speaks = |node: &&quire::node::Node| !node.member().status().wrong.is_some_and(forgot);

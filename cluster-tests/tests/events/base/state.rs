@@ -125,7 +125,7 @@ pub async fn erasure(test: TestDb) -> Result<()> {
     Ok(())
 }
 
-/// Sealed bytes are cut or changed at each place, or name another subject. None of them opens.
+/// Sealed bytes are cut or changed at each offset, or name another subject. None of them opens.
 pub async fn damaged_seal(test: TestDb) -> Result<()> {
     let keys = Keys::open(test.db.clone()).await?;
     let sealed = keys.seal("b", b"data").await?;

@@ -105,7 +105,8 @@ pub(super) async fn after_a_long_loss(cluster: &Cluster, api: &Api) -> Result<()
     same(advice(api, &last).await?, json!([kept, null]))?;
     same(advice(api, &early).await?, json!([null, kept]))?;
 
-    // After a drop, the backup's head is no place to resume, and no lost number is given out again.
+    // After a drop, the backup's head is no position to resume at, and no lost number is given out
+    // again.
     api.ok("DELETE logs/orders", "").await?;
     api.ok("PUT logs/orders", "").await?;
     grow(api, 2).await?;

@@ -116,7 +116,8 @@ pub async fn poison_of_a_newer_program_is_not_parked(test: TestDb) -> Result<()>
     world.all_show("2 Added stopped").await
 }
 
-/// A handler cannot reach a database. That is no fault of the event, so the readers keep its place.
+/// A handler cannot reach a database. That is no fault of the event, so the readers keep its
+/// position.
 pub async fn poison_of_an_outage_is_not_parked(test: TestDb) -> Result<()> {
     let world = parking(&test, &all_or(Store::Log), 1).await?;
     world.trap(1, Trap::Outage);

@@ -123,7 +123,7 @@ fn length_at(bytes: &[u8], at: usize) -> Result<usize> {
     Ok(usize::try_from(u32::from_le_bytes(bytes[at..at + 4].try_into()?))?)
 }
 
-/// A backup of three frames is damaged in each of its parts, and is cut at several places. `zstd`
+/// A backup of three frames is damaged in each of its parts, and is cut at several offsets. `zstd`
 /// would accept a cut between two frames. Each refusal says where the damage is.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_backup_is_refused_with_the_place_and_changes_nothing() -> Result<()> {

@@ -1,5 +1,5 @@
-//! `quire restore --as-of` in a place with several histories. It gives the rows that the operator
-//! means, or names the cause and changes nothing.
+//! `quire restore --as-of` in a destination with several histories. It gives the rows that the
+//! operator means, or names the cause and changes nothing.
 
 mod choices;
 mod clusters;
@@ -96,7 +96,7 @@ async fn databases(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Starts a cluster that archives `shop` with these rows. Returns the place too.
+/// Starts a cluster that archives `shop` with these rows. Returns the destination too.
 async fn start_with_shop(options: Options, rows: &[i64]) -> Result<(Cluster, String)> {
     let cluster = Cluster::start_with(options).await?;
     let place = cluster.scratch("place");
@@ -144,7 +144,7 @@ fn id_of(cluster: &Cluster) -> Result<String> {
     Ok(answer["cluster"].as_str().context("a cluster")?.to_owned())
 }
 
-/// Waits until each archive has all commits, and each place knows all databases.
+/// Waits until each archive has all commits, and each destination knows all databases.
 pub(super) async fn settle(cluster: &Cluster) -> Result<()> {
     settle_through(&mut http(cluster), databases(cluster).await?).await
 }
@@ -207,7 +207,7 @@ async fn moment() -> String {
     humantime::format_rfc3339_millis(now).to_string()
 }
 
-/// Returns the files of the archives in a place, ordered by directory and name.
+/// Returns the files of the archives in a destination, ordered by directory and name.
 fn files(place: &str) -> Result<Vec<PathBuf>> {
     let root = Path::new(place).join("_archive");
     let mut files = Vec::new();

@@ -123,7 +123,7 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     cluster.wait_for_roles("VVV").await?;
     let before = std::fs::read(&remembered).unwrap_or_default();
     insert(&patient(&cluster)?, 0).await?;
-    wait_for("node 2 to write down what the others promised", async || {
+    wait_for("node 2 to store the others' high-water marks", async || {
         Ok((std::fs::read(&remembered).unwrap_or_default() != before).then_some(()))
     })
     .await?;
@@ -135,7 +135,7 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     cluster.restart(2)?;
     cluster.restart(3)?;
     no_leader_but(&cluster, 3, "holds less than other members remember").await?;
-    // Node 3 has stored on disk that it is silent, so it stays silent after a restart.
+    // Node 3 has stored on disk that it is recovering, so it still is after a restart.
     cluster.kill(3)?;
     cluster.restart(3)?;
     cluster.restart(1)?;
@@ -144,9 +144,10 @@ async fn a_directory_restored_from_a_copy_makes_no_leader() -> Result<()> {
     all_vote_again(&cluster, 3).await
 }
 
-/// Waits until node `silent` logs `why`, the reason for its silence. Fails if there is a leader.
+/// Waits until node `silent` logs `why`, the reason why it does not vote. Fails if there is a
+/// leader.
 async fn no_leader_but(cluster: &Cluster, silent: usize, why: &str) -> Result<()> {
-    wait_for("the node to say why it is silent, or a leader", async || {
+    wait_for("the node to say why it is recovering, or a leader", async || {
         let said = cluster.log(silent).contains(why);
         Ok((said || cluster.leader().await.is_some()).then_some(()))
     })

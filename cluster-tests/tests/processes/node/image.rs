@@ -277,7 +277,7 @@ async fn a_published_port_reaches_only_a_secured_node() -> Result<()> {
     wait_for("the refusal", async || Ok(get("https").err())).await.map(drop)
 }
 
-/// Makes a container for a lone node, with a directory mounted at `/db`.
+/// Makes a container for a single node, with a directory mounted at `/db`.
 fn alone(dir: &Path, host: &str, bridge: &Namespace) -> Result<Container> {
     run(&format!("ip -n {} link add name br0 up type bridge", bridge.0))?;
     let mut node = Container::new(dir, &[host], 0, bridge)?;

@@ -162,7 +162,7 @@ fn backups(place: &str) -> BTreeSet<PathBuf> {
     found
 }
 
-/// Writes rows until each place has `count` backups that `before` lacks.
+/// Writes rows until each destination has `count` backups that `before` lacks.
 async fn wait_for_backups(
     cluster: &Cluster,
     places: &[String],

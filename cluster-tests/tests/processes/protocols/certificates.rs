@@ -1,4 +1,4 @@
-//! Who gets through the peers' door, and how certificates and secrets change while a cluster runs.
+//! Who may use the members' protocol, and how certificates and secrets change while a cluster runs.
 
 use std::path::Path;
 use std::sync::Arc;

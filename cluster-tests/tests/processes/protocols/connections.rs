@@ -163,7 +163,7 @@ async fn idle_connections_are_cheap_and_closed_ones_leave_nothing() -> Result<()
     let left = cluster.memory_bytes(1, "RssAnon")?.saturating_sub(before);
     println!("{COMING_AND_GOING} that came and went: {} KiB", left >> 10);
     ensure!(left < LEFT_BYTES_MAX, "{COMING_AND_GOING} connections left {left} bytes");
-    // All places are free again.
+    // All slots are free again.
     drop(clients(&address, IDLE).await?);
     first.ask(&Request::Leader).await?;
     Ok(())
@@ -184,7 +184,7 @@ fn answers_an_operator(cluster: &Cluster, id: usize) -> Result<()> {
     Ok(())
 }
 
-/// A program that leaks connections gets an error before it has used all places for sockets.
+/// A program that leaks connections gets an error before it has used all slots for sockets.
 /// Members and health checks must still connect, or a healthy leader would be restarted.
 #[tokio::test]
 async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
@@ -222,7 +222,7 @@ async fn leaked_connections_shut_out_their_own_program_alone() -> Result<()> {
     answers_an_operator(&cluster, new)?;
 
     drop(leaked);
-    wait_for("places for new clients", async || {
+    wait_for("slots for new clients", async || {
         let (_, said) = leak(&address).await?;
         Ok((open_files(&cluster)? <= files + 16 && said.failure().is_none()).then_some(()))
     })
@@ -242,9 +242,9 @@ async fn stranger(address: &str, promise: Promise) -> Result<PeerConnection> {
     Ok(connection)
 }
 
-/// A stranger must not make a node believe that it has forgotten a promise, which would keep it
-/// silent. Nor does a stranger get the cluster's id, or answers in the members' protocol.
-/// `a_stranger_gets_no_vote` tests vote requests.
+/// A stranger must not make a node believe that its log is behind its high-water mark, which
+/// would keep it recovering. Nor does a stranger get the cluster's id, or answers in the members'
+/// protocol. `a_stranger_gets_no_vote` tests vote requests.
 #[tokio::test]
 async fn a_stranger_is_not_believed_and_learns_no_cluster_id() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -287,7 +287,7 @@ async fn a_stranger_gets_no_vote() -> Result<()> {
 }
 
 /// The node must be able to close a socket while it sends an answer there. Otherwise clients that
-/// never read their dumps would take all places from health checks and members.
+/// never read their dumps would take all slots from health checks and members.
 #[tokio::test]
 #[ignore = "long"]
 async fn unread_dumps_shut_out_no_operator() -> Result<()> {
@@ -370,7 +370,7 @@ async fn clients_leave_file_descriptors_to_the_node() -> Result<()> {
         }
     };
     ensure!(refused.0 == 14 && refused.1.contains("ulimit -n"), "{refused:?}");
-    // These connections send nothing. The node closes them when it needs places for new ones.
+    // These connections send nothing. The node closes them when it needs slots for new ones.
     for _ in 0..2 * DESCRIPTORS {
         open.push(Raw::dial(&address).await?);
     }

@@ -1,5 +1,5 @@
-//! Measures the leader's processor time for one request at each door, in alternating rounds. It is
-//! no test of CI. Run it with a release build of the node:
+//! Measures the leader's processor time for one request over each protocol, in alternating rounds.
+//! It is no test of CI. Run it with a release build of the node:
 //!
 //! ```text
 //! export QUIRE_BIN=$PWD/target/release/quire

@@ -1,4 +1,4 @@
-//! Strangers and clients attack the HTTP and TLS doors, while an ordinary client works.
+//! Strangers and clients attack the HTTP and TLS servers, while an ordinary client works.
 
 use anyhow::{Result, ensure};
 use cluster_tests::{Options, PATIENCE};

@@ -1,5 +1,6 @@
-//! Each role against each operation at each door. The tables name the lowest role that may do an
-//! operation. Every lower role, a stranger and a wrong token must be refused, and change nothing.
+//! Each role against each operation over each protocol. The tables name the lowest role that may do
+//! an operation. Every lower role, a stranger and a wrong token must be refused, and change
+//! nothing.
 
 use std::sync::Arc;
 

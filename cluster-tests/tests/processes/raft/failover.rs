@@ -230,8 +230,8 @@ async fn leadership_goes_only_to_members_with_the_whole_log() -> Result<()> {
     }
 }
 
-/// Only a member that may have forgotten its votes must be silent. A kill loses no vote, so a
-/// killed member must never become silent.
+/// Only a member that may have forgotten its votes must be recovering. A kill loses no vote, so a
+/// killed member must never enter that state.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_members_are_never_called_forgetful() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::protocols::{Http, follower};
 
-/// Shorter than the 8 s after which a follower closes a silent connection to another member.
+/// Shorter than the 8 s after which a follower closes an idle connection to another member.
 const LEFT_WITHIN: Duration = Duration::from_millis(7500);
 
 const QUERY: &str = "POST /db/shop/query";

@@ -143,7 +143,7 @@ async fn without_a_peer_it_waits_and_neither_votes_nor_takes_entries() -> Result
 }
 
 /// The other members have purged the part of the log that this node lost. The node continues
-/// without its log, and is silent until its vote is removed. Then it receives a snapshot and
+/// without its log, and is recovering until its vote is removed. Then it receives a snapshot and
 /// becomes a voter again.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]

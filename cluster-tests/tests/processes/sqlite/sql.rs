@@ -1,4 +1,4 @@
-//! SQL does the same at each door as in SQLite, or is refused with the reason.
+//! SQL does the same over each protocol as in SQLite, or is refused with the reason.
 
 mod differential;
 mod dot_commands;

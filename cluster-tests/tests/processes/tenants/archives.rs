@@ -20,7 +20,7 @@ async fn statuses(cluster: &Cluster) -> Result<Vec<Value>> {
     Ok(serde_json::from_value(http.ok("GET /archives", Value::Null).await?["archives"].take())?)
 }
 
-/// Returns `NAME PLACE DAYS` for each archive of a database that exists.
+/// Returns `NAME DESTINATION DAYS` for each archive of a database that exists.
 async fn archives(cluster: &Cluster) -> Result<Vec<String>> {
     let mut lines = Vec::new();
     for it in statuses(cluster).await? {
@@ -28,7 +28,7 @@ async fn archives(cluster: &Cluster) -> Result<Vec<String>> {
         let place = it["destination"].as_str().and_then(|it| it.rsplit('/').next());
         let days = it["keep_seconds"].as_u64().context("a time")? / 86_400;
         if name != "_quire" && it["is_dropped"] == false {
-            lines.push(format!("{name} {} {days}", place.context("a place")?));
+            lines.push(format!("{name} {} {days}", place.context("a destination")?));
         }
     }
     lines.sort();
@@ -173,7 +173,7 @@ async fn a_copy_of_the_template_follows_a_dropped_tenant() -> Result<()> {
     Ok(())
 }
 
-/// A doubt about another database, or about one that exists, must not stop the whole set.
+/// An ambiguity about another database, or about one that exists, must not stop the whole set.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_of_a_set_asks_only_about_the_databases_that_it_needs() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -246,7 +246,7 @@ async fn tokens_that_may_be_of_another_database_do_not_come_back() -> Result<()>
     run(&old, &["archive", "verify", "t_*"])?;
     old.kill(1)?;
 
-    // The place keeps only the earlier files of the users.
+    // The destination keeps only the earlier files of the users.
     let root = |place: &str| Path::new(place).join("_archive");
     for directory in file_names(&root(place))? {
         let (now, then) = (root(place).join(&directory), root(earlier).join(&directory));

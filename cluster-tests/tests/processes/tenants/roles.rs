@@ -51,7 +51,7 @@ async fn a_role_on_a_set_gives_nothing_outside_of_it() -> Result<()> {
         assert_eq!(metrics.contains("database=\"other\""), !sees_shop);
     }
 
-    // The place is gone, so each archive fails. Only an admin learns whose.
+    // The destination is gone, so each archive fails. Only an admin learns whose.
     std::fs::rename(secure.file("archive"), secure.file("away"))?;
     admin.rows("shop", "INSERT INTO t VALUES(1)").await?;
     wait_for("the warning", async || {

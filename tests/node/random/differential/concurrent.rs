@@ -191,7 +191,7 @@ impl World {
             .iter()
             .any(|(it, _)| !sql::is_read_only(&it.sql) && sql::control(&it.sql).is_none());
         if !writes || told.last().is_some_and(|(step, _)| step.sql == "ROLLBACK") {
-            // Its place in the order is that of its snapshot.
+            // Its position in the order is that of its snapshot.
             return Ok(());
         }
         for (step, node) in &told {

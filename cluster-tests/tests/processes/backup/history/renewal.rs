@@ -207,7 +207,7 @@ async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
     remove_files_with(&archive, "_books.")?;
     names_fault("_shop.db.zst")?;
     names_fault("archives books here, but it has no files")?;
-    fs::write(files_with(&archive, "-facts.json")?.first().context("no facts")?, "{")?;
+    fs::write(files_with(&archive, "-facts.json")?.first().context("no manifest")?, "{")?;
     names_fault("-facts.json is damaged")?;
     remove_files_with(&archive, "-facts.json")?;
     names_fault("the place has no list of the databases")?;
@@ -216,7 +216,7 @@ async fn a_whole_place_is_verified_with_its_users_and_settings() -> Result<()> {
 }
 
 /// A bucket charges for each request. At the default of 30 days, the leader looks once an hour, and
-/// renews the files once in 540 looks. This counts both at a shorter time, for a whole place.
+/// renews the files once in 540 looks. This counts both at a shorter time, for a whole destination.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn an_idle_archive_makes_at_most_ten_requests_an_hour() -> Result<()> {
@@ -231,7 +231,7 @@ async fn an_idle_archive_makes_at_most_ten_requests_an_hour() -> Result<()> {
     };
 
     run(&cluster, &["archive", "on", "shop", PLACE])?;
-    // The facts get the first backup's version up to five seconds later.
+    // The manifest gets the first backup's version up to five seconds later.
     let is_idle = async || Ok((count_for(6 * SECOND).await == 0).then_some(()));
     wait_for("an idle archive", is_idle).await?;
     assert_eq!(count_for(5 * SECOND).await, 0, "requests between two looks");

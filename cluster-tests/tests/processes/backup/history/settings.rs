@@ -1,4 +1,5 @@
-//! Turning archives on and off: for all databases, at a place that fails, and with a shorter time.
+//! Turning archives on and off: for all databases, at a destination that fails, and with a shorter
+//! time.
 
 use std::io::Write as _;
 use std::path::Path;
@@ -231,7 +232,8 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     let first_backup = store.keys().into_iter().find(|it| it.contains("_shop.db."));
     let first_backup = first_backup.context("no backup")?;
 
-    // A second line makes the first one needless, once the archive has a file that is 1 s younger.
+    // A second timeline makes the first one needless, once the archive has a file that is 1 s
+    // younger.
     run(&cluster, &["archive", "off", "shop"])?;
     run(&cluster, &["archive", "on", "shop", PLACE])?;
     tokio::time::sleep(SECOND * 5 / 4).await;
@@ -245,7 +247,7 @@ async fn a_full_place_allows_the_undo_and_a_shorter_time() -> Result<()> {
     ensure!(flushed.contains("QuotaExceeded"), "{flushed}");
     let history = quire_with(&["history", "shop", "--server", &cluster.servers()], &environment)?;
     warned(&history, "the newest commits may be missing")?;
-    ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the place");
+    ensure!(began.elapsed() < 10 * SECOND, "the leader has waited for the destination");
 
     let shorter = cluster.quire(&["archive", "on", "shop", PLACE, "--keep", "1s", "--yes"])?;
     warned(&shorter, "the archive fails")?;

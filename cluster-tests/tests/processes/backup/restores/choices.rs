@@ -1,4 +1,4 @@
-//! The restore of one database, where a place has several lines for its name.
+//! The restore of one database, where a destination has several timelines for its name.
 
 use std::time::Instant;
 
@@ -6,8 +6,8 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// All is lost. The setup of a new cluster creates `shop` and archives it to the old place. The
-/// restore must not take that empty history.
+/// All is lost. The setup of a new cluster creates `shop` and archives it to the old destination.
+/// The restore must not take that empty history.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_must_choose_between_its_own_archive_and_the_lost_one() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1, 2, 3]).await?;
@@ -62,8 +62,8 @@ async fn a_fork_is_a_warning_and_needs_a_line() -> Result<()> {
     Ok(())
 }
 
-/// The clock is a day ahead for two writes, and is corrected. Later lines have earlier times, but
-/// they follow. A restart under the wrong clock is no fork.
+/// The clock is a day ahead for two writes, and is corrected. Later timelines have earlier times,
+/// but they follow. A restart under the wrong clock is no fork.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     let clock = Clock::new()?;
@@ -89,7 +89,7 @@ async fn a_wrong_clock_does_not_order_the_lines() -> Result<()> {
     insert(&cluster, "shop", [6]).await?;
     assert_eq!(latest(&cluster, "c").await?, [1, 6]);
 
-    // By the wrong clock, the first line still had its first row then.
+    // By the wrong clock, the first timeline still had its first row then.
     let now = moment().await;
     says(&cluster, &format!("restore shop --as-of {now} --into d"), 1, &["clock was set back"])?;
     let new = Cluster::start(1).await?;
@@ -140,7 +140,7 @@ async fn a_dropped_database_is_listed_beside_the_one_that_a_client_made() -> Res
     run(&cluster, &format!("restore shop --replace {}", option(&said, "then it was dropped")?))?;
     assert_eq!(rows(&cluster, "shop").await?, [1, 2]);
 
-    // The restore was the operator's will, so its database is the last one without doubt.
+    // The restore was the operator's will, so its database is clearly the last one.
     insert(&cluster, "shop", [3]).await?;
     settle(&cluster).await?;
     says(&cluster, "restore shop --as-of latest --into copy", 0, &["passed over", "took"])?;
@@ -179,7 +179,7 @@ async fn the_history_from_before_a_recovery_is_found() -> Result<()> {
     Ok(())
 }
 
-/// Each recovery begins a new line with the same version. They are one history.
+/// Each recovery begins a new timeline with the same version. They are one history.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_is_idle_through_recoveries_has_one_past() -> Result<()> {
     let (mut cluster, _) = start_with_shop(Options::new(1), &[1]).await?;
@@ -200,13 +200,15 @@ async fn a_database_that_is_idle_through_recoveries_has_one_past() -> Result<()>
     Ok(())
 }
 
-/// The place takes no more files, as a full disk. What it has can still be read, without a wait.
+/// The destination takes no more files, as a full disk. What it has can still be read, without a
+/// wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
     let (mut cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
     settle(&cluster).await?;
     cluster.stop(1)?;
-    // A new leader writes nothing to a place without its mark, and cannot replace a directory.
+    // A new leader writes nothing to a destination without its mark, and cannot replace a
+    // directory.
     let mark = format!("{place}/_archive/mark");
     fs::remove_file(&mark)?;
     fs::create_dir(&mark)?;
@@ -226,8 +228,8 @@ async fn the_past_is_read_from_a_place_that_cannot_be_written() -> Result<()> {
     Ok(())
 }
 
-/// Production and staging share a place, which has only staging's `shop`. A restore must name that
-/// cluster, and not put its rows into production.
+/// Production and staging share a destination, which has only staging's `shop`. A restore must name
+/// that cluster, and not put its rows into production.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_only_files_of_a_name_may_be_another_clusters() -> Result<()> {
     let (staging, place) = start_with_shop(Options::new(1), &[9]).await?;
@@ -266,7 +268,7 @@ async fn the_backup_of_a_nameless_cluster_replaces_nothing_in_a_named_one() -> R
     Ok(())
 }
 
-/// An operator of production names the place of staging by mistake.
+/// An operator of production names the destination of staging by mistake.
 #[tokio::test(flavor = "multi_thread")]
 async fn another_archive_replaces_nothing_of_a_named_cluster() -> Result<()> {
     let (staging, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -334,7 +336,7 @@ async fn the_restore_of_a_file_names_another_database() -> Result<()> {
     says(&cluster, &restore, 0, &["is a backup of the database \"shop\""]).map(drop)
 }
 
-/// Two databases have had one name, and the place loses all files of one of them.
+/// Two databases have had one name, and the destination loses all files of one of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namesake_does_not_hide_a_lost_archive() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -398,7 +400,7 @@ async fn a_corrected_clock_is_noticed_for_an_idle_database() -> Result<()> {
     insert(&cluster, "shop", [2]).await?;
     settle(&cluster).await?;
     clock.set(&cluster, None)?;
-    // This command waits until the place has new facts.
+    // This command waits until the destination has a new manifest.
     run(&cluster, "cluster name production")?;
     let time = moment().await;
     cluster.kill(1)?;
@@ -480,7 +482,8 @@ async fn a_recovery_just_after_a_merge_has_lost_nothing() -> Result<()> {
     Ok(())
 }
 
-/// The line of a dropped database outlasts `off` and `on`, and is never ignored when it is named.
+/// The timeline of a dropped database outlasts `off` and `on`, and is never ignored when it is
+/// named.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_line_stays_listed_and_must_fit_the_time() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
@@ -488,7 +491,7 @@ async fn a_dropped_line_stays_listed_and_must_fit_the_time() -> Result<()> {
     create(&cluster, "shop", []).await?;
     settle(&cluster).await?;
     let said = says(&cluster, "restore shop --as-of latest", 1, &["dropped or replaced"])?;
-    let line = option(&said, "then it was dropped")?.split(' ').nth(1).context("a line")?;
+    let line = option(&said, "then it was dropped")?.split(' ').nth(1).context("a timeline")?;
 
     let all = format!("restore --all {place} --replace --line {line} --as-of {}", moment().await);
     says(&cluster, &all, 1, &[&format!("--line {line} does not have")])?;

@@ -130,7 +130,7 @@ async fn a_database_that_a_client_created_again_needs_a_line() -> Result<()> {
 }
 
 /// A rehearsal must fail where the real restore would: for a token that is admin of one database
-/// only, a list of erasures that is missing, and a mistyped place.
+/// only, a list of erasures that is missing, and a mistyped destination.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dry_run_fails_like_the_restore() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -195,7 +195,7 @@ async fn after_a_second_loss_the_name_fits_a_successor_that_was_set_up_by_hand()
     Ok(())
 }
 
-/// Backups and archives share a place, and the operator forgets `--as-of`.
+/// Backups and archives share a destination, and the operator forgets `--as-of`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_of_backups_names_what_only_the_archives_have() -> Result<()> {
     let (old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -232,8 +232,8 @@ async fn an_orderly_stop_finishes_the_archives() -> Result<()> {
     Ok(())
 }
 
-/// A cluster with two places needs a restore from each. A client is faster than the second one,
-/// or a script that imports the schema.
+/// A cluster with two destinations needs a restore from each. A client is faster than the second
+/// one, or a script that imports the schema.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_of_another_place_is_back_only_after_its_restore() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -311,7 +311,8 @@ async fn an_earlier_cluster_does_not_hide_the_loss_of_all_archives() -> Result<(
 }
 
 /// The archive does not say how the second database was made, as in 0.15. Or the first one has its
-/// line in the cluster from before a recovery. `restore --all` must not take the empty database.
+/// timeline in the cluster from before a recovery. `restore --all` must not take the empty
+/// database.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_database_that_may_be_created_again_needs_a_choice() -> Result<()> {

@@ -1,8 +1,10 @@
-//! A copy of a cluster has written to the original's place. A restore takes all from one of them.
+//! A copy of a cluster has written to the original's destination. A restore takes all from one of
+//! them.
 
 use super::*;
 
-/// Starts a cluster that archives all its databases, each with the row 1. Returns the place too.
+/// Starts a cluster that archives all its databases, each with the row 1. Returns the destination
+/// too.
 async fn start_production() -> Result<(Cluster, String)> {
     let cluster = Cluster::start(1).await?;
     let place = cluster.scratch("place");
@@ -80,7 +82,7 @@ async fn fork_by_snapshot(
     change_snapshot(&mut production, change).await?;
     insert(&production, "shop", [2]).await?;
     run(&production, "history shop")?;
-    wait_for("the facts of both copies", async || {
+    wait_for("the manifests of both copies", async || {
         let mut names = file_names(&Path::new(&place).join("_archive"))?;
         names.retain(|it| it.ends_with("-facts.json"));
         Ok((names.len() == 2).then_some(()))
@@ -130,7 +132,7 @@ async fn a_copy_removes_nothing_that_the_original_keeps() -> Result<()> {
     Ok(())
 }
 
-/// A leader is paused before its last segments reach the place. Its successor has led before,
+/// A leader is paused before its last segments reach the destination. Its successor has led before,
 /// and archives the same commit again. The late segments then arrive, and are no fork.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
@@ -151,7 +153,7 @@ async fn the_late_segment_of_a_deposed_leader_is_no_fork() -> Result<()> {
     }
     assert!(!late.is_empty());
 
-    // While the place is away, the commits of both leaders gather for one segment.
+    // While the destination is away, the commits of both leaders gather for one segment.
     let away = format!("{place}-away");
     fs::rename(&place, &away)?;
     run(&cluster, &format!("cluster transfer {first}"))?;

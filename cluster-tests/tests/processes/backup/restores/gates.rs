@@ -25,7 +25,7 @@ pub(super) async fn start_another_with(options: Options) -> Result<Cluster> {
 }
 
 /// Loses a cluster with the rows 0 and 1 in `main`, and the row 2 in `crm`. `save` is its command
-/// for a place, which is returned too.
+/// for a destination, which is returned too.
 async fn lose(schema: &TempDir, save: &str) -> Result<(Cluster, String)> {
     let mut old = Cluster::start_with(gated(1, schema)?).await?;
     let place = old.scratch("place");
@@ -67,9 +67,11 @@ async fn the_manuals_command_fills_a_gated_cluster_after_a_change_of_leader() ->
 async fn backups_and_sets_fill_unwritten_databases_too() -> Result<()> {
     let schema = tempfile::tempdir()?;
     let (_old, place) = lose(&schema, "backup").await?;
-    for words in ["--all PLACE --as-of latest", "* PLACE --only-missing", "main PLACE"] {
+    for words in
+        ["--all DESTINATION --as-of latest", "* DESTINATION --only-missing", "main DESTINATION"]
+    {
         let new = start_another_with(gated(1, &schema)?).await?;
-        run(&new, &format!("restore {}", words.replace("PLACE", &place)))?;
+        run(&new, &format!("restore {}", words.replace("DESTINATION", &place)))?;
         assert_eq!(wait_for_gate(&new).await?, [0, 1], "{words}");
     }
     Ok(())

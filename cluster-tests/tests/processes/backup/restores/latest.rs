@@ -1,5 +1,5 @@
-//! A place has archives and backups. A missing database gets the later of the two, and the databases
-//! are those that were saved last.
+//! A destination has archives and backups. A missing database gets the later of the two, and the
+//! databases are those that were saved last.
 
 use super::*;
 
@@ -137,13 +137,14 @@ async fn an_operator_who_goes_back_gets_the_backup() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
     run(&cluster, &format!("backup --all {place}"))?;
     for (words, name) in [
-        ("shop PLACE --into before", "before"),
-        ("--all PLACE --replace", "shop"),
-        ("shop PLACE --replace", "shop"),
+        ("shop DESTINATION --into before", "before"),
+        ("--all DESTINATION --replace", "shop"),
+        ("shop DESTINATION --replace", "shop"),
     ] {
         insert(&cluster, "shop", [-1]).await?;
         settle(&cluster).await?;
-        let said = says(&cluster, &format!("restore {}", words.replace("PLACE", &place)), 0, &[])?;
+        let said =
+            says(&cluster, &format!("restore {}", words.replace("DESTINATION", &place)), 0, &[])?;
         assert_eq!(rows(&cluster, name).await?, [1], "{words}: {said}");
     }
     Ok(())
@@ -212,7 +213,7 @@ async fn a_run_that_sees_only_some_databases_leaves_the_others_alone() -> Result
     check_all(&place, "shop [1], t_a [1], t_b [1]").await
 }
 
-/// The list of databases has reached the place, and the first file of a new tenant has not.
+/// The list of databases has reached the destination, and the first file of a new tenant has not.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -224,7 +225,7 @@ async fn a_rehearsal_waits_for_the_file_of_a_new_tenant() -> Result<()> {
 
     let root = Path::new(&place).join("_archive");
     let name = file_names(&root)?.into_iter().find(|it| it.ends_with("-facts.json"));
-    let list = root.join(name.context("the facts")?);
+    let list = root.join(name.context("the manifest")?);
     let mut facts: Value = serde_json::from_slice(&fs::read(&list)?)?;
     let id =
         facts["databases"].as_array().and_then(|all| all.last()).context("t_new")?["id"].clone();

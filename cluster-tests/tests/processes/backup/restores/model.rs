@@ -1,5 +1,5 @@
-//! Random histories in one place, made by real clusters. Each restore gives the rows that a model
-//! expects, or refuses and names the cause. It must not refuse where only one history fits.
+//! Random histories in one destination, made by real clusters. Each restore gives the rows that a
+//! model expects, or refuses and names the cause. It must not refuse where only one history fits.
 //!
 //! `QUIRE_TEST_SEED=N` repeats one history.
 
@@ -203,7 +203,7 @@ impl World {
     }
 
     /// Removes a backup, or a segment that later commits follow. No restore can tell that the last
-    /// file of a line is gone.
+    /// file of a timeline is gone.
     fn remove_file(&mut self) -> Result<()> {
         let all = files(&self.place)?;
         let field = |file: &Path, at: usize| {
@@ -457,7 +457,7 @@ async fn run_history(seed: u64, steps: usize, log: &mut Vec<String>) -> Result<(
     world.take(Step::Write, NAMES[0]).await?;
     for _ in 0..steps {
         let step = STEPS[world.below(STEPS.len())];
-        // Most steps meet one name, so that it gets many lines.
+        // Most steps meet one name, so that it gets many timelines.
         let name = NAMES[world.below(2) * world.below(NAMES.len())];
         log.push(format!("{step:?} {name}"));
         world.take(step, name).await?;

@@ -97,8 +97,8 @@ async fn a_rename_without_a_time_is_a_gap() -> Result<()> {
     Ok(())
 }
 
-/// An operator has undone a mistake by two renames, and the place has lost the files that say so.
-/// The bad database must not come back under the live name.
+/// An operator has undone a mistake by two renames, and the destination has lost the files that say
+/// so. The bad database must not come back under the live name.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_rename_is_noticed() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -123,8 +123,8 @@ async fn a_lost_rename_is_noticed() -> Result<()> {
     Ok(())
 }
 
-/// A program lists the place, and copies its directories later. Only the settings in that copy know
-/// the newest database.
+/// A program lists the destination, and copies its directories later. Only the settings in that
+/// copy know the newest database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_only_the_settings_know_is_named() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;

@@ -1,9 +1,9 @@
-//! The place of an archive is away for a time, has files of other programs, or is used again.
+//! The destination of an archive is away for a time, has files of other programs, or is used again.
 
 use super::*;
 
-/// While the place is away, two databases trade a name, one rename is refused, and a third database
-/// is made. The renames must keep their times, and the late start is a gap.
+/// While the destination is away, two databases trade a name, one rename is refused, and a third
+/// database is made. The renames must keep their times, and the late start is a gap.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_outage_moves_no_rename_and_hides_no_gap() -> Result<()> {
     let cluster = Cluster::start(1).await?;
@@ -106,7 +106,7 @@ async fn the_old_key_restores_the_last_version_before_the_new_one() -> Result<()
 }
 
 /// A tool has left copies beside a segment and its directory. They change no restore. A damaged
-/// backup in the same place is a fault of the place.
+/// backup in the same destination is a fault of the destination.
 #[tokio::test(flavor = "multi_thread")]
 async fn stray_copies_are_ignored_and_plain_backups_are_verified() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1, 2]).await?;
@@ -158,7 +158,7 @@ async fn an_archive_that_is_turned_on_again_keeps_its_time() -> Result<()> {
 }
 
 /// The only backup of an idle archive is cut to nothing. The listing shows that, so the leader
-/// begins a new line.
+/// begins a new timeline.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_empty_backup_counts_as_lost() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;

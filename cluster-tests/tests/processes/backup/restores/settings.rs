@@ -80,7 +80,7 @@ async fn a_new_cluster_gets_the_users_of_the_time_and_the_last_key() -> Result<(
     Ok(())
 }
 
-/// Staging restores from a copy of production's place. The settings in it name the original.
+/// Staging restores from a copy of production's destination. The settings in it name the original.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_place_that_was_not_named_is_not_written() -> Result<()> {
     let (mut production, place) = start_with_shop(Options::new(1), &[1]).await?;

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// The cluster moves to another place, and the old runbook still names the first one.
+/// The cluster moves to another destination, and the old runbook still names the first one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -31,7 +31,7 @@ async fn a_place_that_the_cluster_has_left_is_refused() -> Result<()> {
 }
 
 /// Three archives are turned off. One database is then dropped, one is written, and one gets
-/// another place. A restore from each place brings back the current ones, and no other.
+/// another destination. A restore from each destination brings back the current ones, and no other.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_whose_archive_was_off_stays_away() -> Result<()> {
     let mut old = Cluster::start(1).await?;
@@ -104,9 +104,10 @@ async fn an_archive_that_was_failing_is_noticed() -> Result<()> {
 
     insert(&old, "shop", [2]).await?;
     let root = Path::new(&place).join("_archive");
-    wait_for("the version in the facts", async || {
+    wait_for("the version in the manifest", async || {
         let name = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
-        let facts: Value = serde_json::from_slice(&fs::read(root.join(name.context("facts")?))?)?;
+        let facts: Value =
+            serde_json::from_slice(&fs::read(root.join(name.context("a manifest")?))?)?;
         Ok((facts["archived"][&id] == 3).then_some(()))
     })
     .await?;
@@ -179,8 +180,8 @@ async fn a_backup_of_an_older_state_removes_no_newer_one() -> Result<()> {
     Ok(())
 }
 
-/// The place takes no writes, and the operator undoes a mistake. The end of the archive is older than
-/// the wanted time, and the running cluster knows that.
+/// The destination takes no writes, and the operator undoes a mistake. The end of the archive is
+/// older than the wanted time, and the running cluster knows that.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -201,7 +202,7 @@ async fn a_running_cluster_is_not_set_back_to_the_start_of_an_outage() -> Result
     Ok(())
 }
 
-/// The operator names a mirror of the place, which lacks the last commits and a new database.
+/// The operator names a mirror of the destination, which lacks the last commits and a new database.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     let (cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -259,7 +260,7 @@ async fn a_replaced_database_is_not_set_back_to_the_end_of_a_mirror() -> Result<
     says(&cluster, &all, 1, &["was dropped or replaced since"]).map(drop)
 }
 
-/// The running cluster was restored from the place, and has the name of the lost one.
+/// The running cluster was restored from the destination, and has the name of the lost one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -289,8 +290,8 @@ async fn a_successor_is_not_set_back_to_the_end_of_a_mirror() -> Result<()> {
     Ok(())
 }
 
-/// A successor may have had later rows, even if the name is free. And a place without its list of
-/// databases may have lost a later line.
+/// A successor may have had later rows, even if the name is free. And a destination without its
+/// list of databases may have lost a later timeline.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_warns_if_it_cannot_know_the_latest_version() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -354,7 +355,7 @@ async fn a_dropped_line_does_not_replace_its_successor() -> Result<()> {
     Ok(())
 }
 
-/// The cluster is recovered. The operator has only the place from before.
+/// The cluster is recovered. The operator has only the destination from before.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> Result<()> {
     let (mut cluster, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -378,7 +379,8 @@ async fn a_recovered_cluster_is_not_set_back_to_the_end_of_its_predecessor() -> 
     Ok(())
 }
 
-/// A mirror has the last file of a replaced database, but neither the new line nor the new list.
+/// A mirror has the last file of a replaced database, but neither the new timeline nor the new
+/// list.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -402,7 +404,7 @@ async fn a_replacement_at_the_end_of_a_mirror_is_not_taken_for_a_drop() -> Resul
     let causes = ["shop: it was dropped or replaced at the very end", "archive of shop stays off"];
     let said = says(&new, &all, 1, &causes)?;
     let line = said.split("(--line ").nth(1).and_then(|rest| rest.split(' ').next());
-    run(&new, &format!("{all} --line {}", line.context("a line")?))?;
+    run(&new, &format!("{all} --line {}", line.context("a timeline")?))?;
     assert_eq!(rows(&new, "shop").await?, [1]);
     Ok(())
 }
@@ -448,7 +450,7 @@ async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
     old.kill(1)?;
     let root = Path::new(&place).join("_archive");
     let facts = file_names(&root)?.into_iter().find(|it| it.ends_with("facts.json"));
-    fs::write(root.join(facts.context("no facts")?), "{")?;
+    fs::write(root.join(facts.context("no manifest")?), "{")?;
 
     let new = Cluster::start(1).await?;
     says(&new, &format!("archive verify shop {place}"), 1, &["facts.json is damaged"])?;
@@ -457,7 +459,8 @@ async fn damaged_facts_are_named_for_one_database_too() -> Result<()> {
     Ok(())
 }
 
-/// A copy of the place has left out its JSON files. Only they knew of `books`, which had no archive.
+/// A copy of the destination has left out its JSON files. Only they knew of `books`, which had no
+/// archive.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;
@@ -478,7 +481,7 @@ async fn a_place_without_its_facts_is_not_called_whole() -> Result<()> {
     Ok(())
 }
 
-/// The archives have stopped, and backups to the same place have gone on.
+/// The archives have stopped, and backups to the same destination have gone on.
 #[tokio::test(flavor = "multi_thread")]
 async fn later_backups_beside_an_archive_are_taken() -> Result<()> {
     let (mut old, place) = start_with_shop(Options::new(1), &[1]).await?;

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Loses a cluster `production` that has archived and backed up `shop` with the row 1. Returns the
-/// place, and a time at which it had that row.
+/// destination, and a time at which it had that row.
 async fn lose_production() -> Result<(Cluster, String, String)> {
     let (mut first, place) = start_with_shop(Options::new(1), &[1]).await?;
     run(&first, "cluster name production")?;
@@ -180,7 +180,7 @@ async fn production_means_its_own_archive_although_staging_shares_the_place() ->
     run(&production, "database drop shop")?;
     run(&production, "restore shop --as-of latest")?;
     assert_eq!(rows(&production, "shop").await?, [1]);
-    // With the place, staging may want production's rows.
+    // With the destination, staging may want production's rows.
     let words = format!("restore shop {place} --as-of latest --into copy");
     says(&staging, &words, 1, &["--from-cluster"])?;
     Ok(())
@@ -199,8 +199,8 @@ async fn a_restore_says_how_long_the_last_commits_may_have_waited() -> Result<()
     Ok(())
 }
 
-/// Staging is restored from production's place, and archives there too. Whatever tells the two
-/// apart, a later restore must not take staging for production's successor.
+/// Staging is restored from production's destination, and archives there too. Whatever tells the
+/// two apart, a later restore must not take staging for production's successor.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
@@ -233,7 +233,8 @@ async fn a_second_cluster_beside_the_first_is_no_successor() -> Result<()> {
     Ok(())
 }
 
-/// The command has turned on the archives before it was interrupted, so the place has two clusters.
+/// The command has turned on the archives before it was interrupted, so the destination has two
+/// clusters.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeated_restore_still_means_the_lost_cluster() -> Result<()> {
     let (_first, place, _) = lose_production().await?;

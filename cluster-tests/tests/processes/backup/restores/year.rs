@@ -131,7 +131,7 @@ impl Team {
         Ok(())
     }
 
-    /// Returns the lost cluster, whose directory may have the place and the migrations.
+    /// Returns the lost cluster, whose directory may have the destination and the migrations.
     async fn lose_cluster(&mut self) -> Result<Cluster> {
         self.cluster.kill(1)?;
         let new = self.start_new().await?;

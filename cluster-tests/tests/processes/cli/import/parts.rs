@@ -118,7 +118,7 @@ async fn only_the_right_place_in_the_same_file_is_resumed() -> Result<()> {
     Ok(())
 }
 
-/// A user deletes the rows of a failed import. Its place in the file then means nothing.
+/// A user deletes the rows of a failed import. Its position in the file then means nothing.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_whose_rows_are_gone_begins_again() -> Result<()> {
     let desk = Desk::new("restarted").await?;

@@ -253,7 +253,7 @@ async fn a_placeholder_is_filled_or_named() -> Result<()> {
     Ok(())
 }
 
-/// Released files have comments that leave a doubt. The user follows the message, and edits none.
+/// Released files have ambiguous comments. The user follows the message, and edits none.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_doubt_is_settled_without_an_edit() -> Result<()> {
     let (cluster, name) = (&*ONE_NODE.get().await?, "m_settled");

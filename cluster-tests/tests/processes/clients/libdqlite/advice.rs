@@ -32,7 +32,7 @@ fn advises(dir: &Path, words: &str, advice: &str) -> Result<String> {
     Ok(said)
 }
 
-/// Runs a lone member in `dir/0`, with a script for each database, and kills it.
+/// Runs a single member in `dir/0`, with a script for each database, and kills it.
 async fn stored(dir: &Path, library: Library, scripts: &[(&str, &str)]) -> Result<Vec<Host>> {
     let mut hosts = Host::all(1, dir, &[])?;
     hosts[0].set("QUIRE_TIMEOUTS__BOOTSTRAP", "0s");

@@ -31,7 +31,7 @@ async fn refusal(raw: &mut Raw, sql: &str) -> Result<String> {
     Ok(raw.exec(sql).await?.failure().with_context(|| format!("{sql} has succeeded"))?.1)
 }
 
-/// Juju removes a model with these statements. That must free its place among the databases.
+/// Juju removes a model with these statements. That must free its slot among the databases.
 #[tokio::test]
 #[cfg_attr(lacks = "libdqlite", ignore = "needs libdqlite")]
 async fn juju_deletes_a_database_and_frees_its_place() -> Result<()> {

@@ -54,7 +54,7 @@ async fn the_cluster_knows_of_a_voter_without_the_hook() -> Result<()> {
 
     for id in cluster.running() {
         let mut http = Http::plain(cluster.address(id));
-        wait_for("the concern", async || {
+        wait_for("the alarm", async || {
             report(&cluster, embedded, b"\x01shop").await?;
             let metrics = http.send("GET /metrics", "").await?.text();
             Ok(metrics.find("quire_concerns{kind=\"build\"} 1"))

@@ -113,7 +113,7 @@ async fn a_consumer_outlasts_the_loss_of_leaders() -> Result<()> {
     Ok(())
 }
 
-/// Four different requests take all places of a follower. The operator can still work, sees each
+/// Four different requests take all slots of a follower. The operator can still work, sees each
 /// request, and ends it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_node_serves_its_operator_and_lists_its_clients() -> Result<()> {
@@ -165,14 +165,14 @@ async fn a_full_node_serves_its_operator_and_lists_its_clients() -> Result<()> {
     assert_eq!(events.next().await?, None);
     assert_eq!(list()?, Vec::<Value>::new());
 
-    // All places are free again. Once they are taken, the control socket still runs SQL.
+    // All slots are free again. Once they are taken, the control socket still runs SQL.
     drop(unread);
     let leader = cluster.wait_for_leader().await?;
     let mut consumers = Vec::new();
     for id in [node, leader].repeat(4) {
         let mut http = Http::plain(cluster.address(id));
         let open = async || Ok(Events::open(&mut http, "shop", "now").await.ok());
-        consumers.push(wait_for("a free place", open).await?);
+        consumers.push(wait_for("a free slot", open).await?);
     }
     for id in [node, leader] {
         ensure!(control(cluster.dir(id), "sql shop VALUES(41+1)")?.contains("42"));

@@ -88,7 +88,7 @@ impl Faults {
     }
 }
 
-/// Returns a cluster in which a follower outlasts a silent leader for a while.
+/// Returns a cluster in which a follower outlasts an unresponsive leader for a while.
 fn patient() -> Options {
     Options::new(3).set("timeouts.election_min", "1s").set("timeouts.election_max", "1500ms")
 }
@@ -161,15 +161,15 @@ async fn the_ids_of_a_follower_push_out_no_key() -> Result<()> {
 }
 
 /// A follower's id must not fail a COMMIT after `query_only`, or fix `auto_vacuum` in an empty
-/// database. Nor may a follower repeat a lone `PRAGMA foreign_keys`, which the leader stores.
+/// database. Nor may a follower repeat a one-shot `PRAGMA foreign_keys`, which the leader stores.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn a_follower_respects_settings() -> Result<()> {
     run_patiently("settings").await
 }
 
-/// A client sends a lone OFF and a DELETE on one socket without waiting. If the DELETE overtook the
-/// OFF, it would remove the child rows.
+/// A client sends a one-shot OFF and a DELETE on one socket without waiting. If the DELETE overtook
+/// the OFF, it would remove the child rows.
 #[tokio::test(flavor = "multi_thread")]
 #[cfg_attr(lacks = "javascript", ignore = "needs javascript")]
 async fn a_write_on_a_socket_waits_for_a_lone_statement() -> Result<()> {

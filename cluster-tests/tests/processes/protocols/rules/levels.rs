@@ -19,7 +19,7 @@ async fn reads_by_lease(case: &Case, client: &mut Box<dyn Adapter>) -> Result<bo
     Ok(count().await? != before)
 }
 
-/// This rule is no row of the table, because a lone node needs no lease.
+/// This rule is no row of the table, because a single node needs no lease.
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_get_the_level_of_their_database() -> Result<()> {
     let cluster = Cluster::start(3).await?;

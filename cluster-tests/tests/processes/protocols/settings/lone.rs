@@ -1,3 +1,5 @@
+//! One-shot statements, whose session ends with their request.
+//!
 //! A client may give each statement its own stream, and not know it. If its
 //! `PRAGMA foreign_keys = OFF` passed and did nothing, its next DELETE would remove the child rows.
 //! If its BEGIN passed too, an INSERT that it then rolls back would be stored.
@@ -334,7 +336,7 @@ async fn a_client_that_knows_its_stream_is_not_held_up() -> Result<()> {
     }
     assert_eq!(http.rows("known", "SELECT id FROM parent").await?, json!([[1], [2]]));
 
-    // Only the last BEGIN is lone. Without the first, the INSERT would commit.
+    // Only the last BEGIN is one-shot. Without the first, the INSERT would commit.
     let twice = ["BEGIN", insert, "ROLLBACK", "BEGIN"].map(execute);
     assert_eq!(kinds(&closed(&mut http, "known", &twice).await?), "ok ok ok error ok");
     Ok(())

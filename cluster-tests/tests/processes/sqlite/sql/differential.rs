@@ -1,5 +1,6 @@
-//! The same scripts run through each door and on plain SQLite. Answers and contents must be equal.
-//! A refusal passes only where the script expects it, with its reason, and if it changes nothing.
+//! The same scripts run through each protocol and on plain SQLite. Answers and contents must be
+//! equal. A refusal passes only where the script expects it, with its reason, and if it changes
+//! nothing.
 
 use std::collections::BTreeSet;
 

@@ -61,7 +61,7 @@ impl Door {
         matches!(self, Door::QueryLines | Door::Shell)
     }
 
-    /// Returns the form in which the door sends a value of SQLite: see docs/differences.md.
+    /// Returns the form in which the protocol sends a value of SQLite: see docs/differences.md.
     pub fn form_of(self, value: &Value) -> Value {
         let is_json = !matches!(self, Door::Dqlite | Door::EmbeddedSession | Door::EmbeddedPool);
         match value {

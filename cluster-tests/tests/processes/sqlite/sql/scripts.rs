@@ -7,7 +7,7 @@ use super::protocols::Door;
 /// Statements for one session. Only the last one may fail in SQLite, and its answer is compared.
 pub struct Step {
     pub statements: Vec<String>,
-    /// Doors that must refuse the step, and words of their reason.
+    /// Protocols that must refuse the step, and words of their reason.
     pub refusal: Option<(&'static [Door], &'static str)>,
 }
 

@@ -1,6 +1,6 @@
 //! Our clients at work during a rollout, with their default options and no retries of their own.
 //!
-//! A client works in numbered *rounds*. A round inserts three rows: by a lone write, in a plain
+//! A client works in numbered *rounds*. A round inserts three rows: by a single write, in a plain
 //! transaction, and in a concurrent one. It then reads them. The first error ends the client.
 //! The programs in `clients/rollout` do that in Go and Python, and print a line for each round.
 
@@ -85,7 +85,7 @@ impl Task {
 }
 
 async fn play(database: &Database, round: i64) -> Result<()> {
-    database.execute(INSERT, params![round, "lone"]).await.context("a lone write")?;
+    database.execute(INSERT, params![round, "lone"]).await.context("a single write")?;
 
     let work = |way: &'static str| {
         move |mut tx: Transaction| async move {

@@ -1,5 +1,5 @@
-//! A tool sends a lone OFF, and rebuilds a table on later streams. The child rows must stay, with
-//! any name for the copy, and although another instance of the application sends ON.
+//! A tool sends a one-shot OFF, and rebuilds a table on later streams. The child rows must stay,
+//! with any name for the copy, and although another instance of the application sends ON.
 
 use anyhow::{Context as _, Result, ensure};
 use cluster_tests::Options;
