@@ -314,10 +314,7 @@ impl Core {
     /// Returns the member `id`. Fails if it already has `role`.
     fn member_without(&self, role: Role, id: NodeId) -> Result<MemberInfo, ChangeFailure> {
         let member = self.member(id).ok_or(ChangeFailure::NotFound)?;
-        match member.role == role {
-            true => Err(ChangeFailure::RoleNotValid),
-            false => Ok(member),
-        }
+        if member.role == role { Err(ChangeFailure::RoleNotValid) } else { Ok(member) }
     }
 
     /// True while a change of the voters is unfinished.
@@ -329,18 +326,14 @@ impl Core {
     fn check_address_free(&self, id: NodeId, address: &str) -> Changed {
         let same = |other: &str| address::for_members(other) == address::for_members(address);
         let taken = |member: &MemberInfo| member.id != id && same(&member.address);
-        match self.view().members.iter().any(taken) {
-            true => Err(ChangeFailure::AddressInUse),
-            false => Ok(()),
-        }
+        let is_taken = self.view().members.iter().any(taken);
+        if is_taken { Err(ChangeFailure::AddressInUse) } else { Ok(()) }
     }
 
     fn check_not_last(&self, id: NodeId) -> Changed {
         let others = |member: &MemberInfo| member.id != id && member.votes();
-        match self.view().members.iter().any(others) {
-            true => Ok(()),
-            false => Err(ChangeFailure::LastVoter(id)),
-        }
+        let has_others = self.view().members.iter().any(others);
+        if has_others { Ok(()) } else { Err(ChangeFailure::LastVoter(id)) }
     }
 
     /// Checks that a majority of the voters other than `id` answers. Without such a majority, the

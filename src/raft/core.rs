@@ -212,8 +212,7 @@ impl Core {
     pub fn quorum_age(&self, term: u64) -> Option<Duration> {
         let metrics = self.metrics.borrow_watched();
         let leads = leading_term(&metrics) == Some(term);
-        let acked = metrics.last_quorum_acked.as_ref()?;
-        leads.then(|| acked.into_inner().elapsed())
+        metrics.last_quorum_acked.as_ref().filter(|_| leads).map(age_of)
     }
 
     /// Other voters that acknowledged a message of this leader within `age`. Empty if this node
@@ -225,7 +224,7 @@ impl Core {
         voters
             .filter(|id| {
                 let acked = heartbeat.get(id).and_then(Option::as_ref);
-                *id != self.id && acked.is_some_and(|at| at.into_inner().elapsed() <= age)
+                *id != self.id && acked.is_some_and(|at| age_of(at) <= age)
             })
             .collect()
     }

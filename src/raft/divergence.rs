@@ -212,9 +212,10 @@ impl History {
         let (mut inside, mut beyond) = (first.index, limit.index);
         while inside + 1 < beyond {
             let middle = inside.midpoint(beyond);
-            match self.entry(middle)?.id.term == first.term {
-                true => inside = middle,
-                false => beyond = middle,
+            if self.entry(middle)?.id.term == first.term {
+                inside = middle;
+            } else {
+                beyond = middle;
             }
         }
         Ok(inside)
@@ -251,10 +252,11 @@ impl History {
         // A leader has all entries that were committed up to its own term, but no later ones.
         let is_lost = claim.term <= term && self.lacks(claim).await;
         let mut suspects = self.suspects.lock();
-        match is_lost {
-            true => suspects.insert(member, Suspect { term, committed }),
-            false => suspects.remove(&member),
-        };
+        if is_lost {
+            suspects.insert(member, Suspect { term, committed });
+        } else {
+            suspects.remove(&member);
+        }
         is_lost
     }
 

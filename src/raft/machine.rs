@@ -155,15 +155,6 @@ impl Machine {
         Ok(())
     }
 
-    /// Last step of a repair, while nothing else is applied. Applies the remaining entries, and
-    /// then `store` is served again. Blocks.
-    fn readmit(&self, store: &Arc<Store>) -> io::Result<()> {
-        self.catch_up(store)?;
-        store.finish_catching_up();
-        self.disturbed.notify_one();
-        Ok(())
-    }
-
     /// Applies the missed log entries to the repaired `store`, on a thread that may block. With
     /// `last_step` the store is served again afterwards, and nothing else may be applied meanwhile.
     pub(crate) async fn catch_up_blocking(
@@ -173,7 +164,12 @@ impl Machine {
     ) -> io::Result<()> {
         let machine = self.clone();
         let follow = move || {
-            if last_step { machine.readmit(&store) } else { machine.catch_up(&store) }
+            machine.catch_up(&store)?;
+            if last_step {
+                store.finish_catching_up();
+                machine.disturbed.notify_one();
+            }
+            Ok(())
         };
         let done = self.executor.blocking(follow).await;
         done.unwrap_or_else(|| Err(io::Error::other("the node is stopping")))

@@ -171,10 +171,8 @@ impl Promises {
     pub(crate) fn check_term(&self, term: u64) -> Result<(), TermTooHigh> {
         let own = self.log.get().map_or(0, |log| Promise::of(&log.state()).term);
         // A new node (`own` is 0) has no term to compare with, so it accepts any term.
-        match own > 0 && term > own.saturating_add(TERM_STEP_MAX) {
-            true => Err(TermTooHigh { term, own }),
-            false => Ok(()),
-        }
+        let is_too_high = own > 0 && term > own.saturating_add(TERM_STEP_MAX);
+        if is_too_high { Err(TermTooHigh { term, own }) } else { Ok(()) }
     }
 
     /// Checks `remembered`, the promise that a peer remembers of this node. Makes this node silent

@@ -141,10 +141,7 @@ impl Trust {
     }
 
     pub(crate) fn certainty(&self) -> Certainty {
-        match self.is_limited.load(Ordering::Acquire) {
-            true => self.state.lock().0,
-            false => Certainty::Sure,
-        }
+        if self.is_limited.load(Ordering::Acquire) { self.state.lock().0 } else { Certainty::Sure }
     }
 
     pub(crate) fn is_sure(&self) -> bool {

@@ -38,10 +38,7 @@ impl ReadFields for Reader<Bytes> {
 
 /// Writes a u16 length and the text. A text that is too long is cut at a character boundary.
 pub(crate) fn put_text(out: &mut impl BufMut, text: &str) {
-    let mut len = text.len().min(usize::from(u16::MAX));
-    while !text.is_char_boundary(len) {
-        len -= 1;
-    }
+    let len = text.floor_char_boundary(usize::from(u16::MAX));
     out.put_u16_le(len as u16);
     out.put_slice(&text.as_bytes()[..len]);
 }

@@ -153,10 +153,7 @@ fn read_membership(reader: &mut Reader<Bytes>) -> Result<Membership, Malformed> 
         let id = reader.u64()?;
         ascending(nodes.keys().next_back(), id)?;
         let address = reader.text()?;
-        let role = match with_roles {
-            true => read_role(reader)?,
-            false => Role::Spare,
-        };
+        let role = if with_roles { read_role(reader)? } else { Role::Spare };
         nodes.insert(id, Peer { address, role });
     }
     if configs.is_empty() && nodes.is_empty() {

@@ -62,17 +62,15 @@ async fn local<T: Send + 'static>(
     executor.blocking(work).await.unwrap_or_else(|| Err(stopping())).map_err(TransferError::Local)
 }
 
-async fn next(connection: &mut PeerConnection) -> Result<(u8, Reader<Bytes>), TransferError> {
-    let silence = limits::SNAPSHOT_SILENCE_MAX;
-    let frame = tokio::time::timeout(silence, connection.expect()).await;
-    let (frame_kind, body) = frame.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?;
-    Ok((frame_kind, Reader::shared(body)))
+/// Waits for a read or write of the connection, unless the peer is unresponsive.
+async fn in_time<T>(io: impl Future<Output = io::Result<T>>) -> Result<T, TransferError> {
+    let done = tokio::time::timeout(limits::SNAPSHOT_SILENCE_MAX, io).await;
+    Ok(done.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
 }
 
-async fn put(connection: &mut PeerConnection, frame: Frame) -> Result<(), TransferError> {
-    let silence = limits::SNAPSHOT_SILENCE_MAX;
-    let sent = tokio::time::timeout(silence, connection.send(frame)).await;
-    Ok(sent.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))?)
+async fn next(connection: &mut PeerConnection) -> Result<(u8, Reader<Bytes>), TransferError> {
+    let (frame_kind, body) = in_time(connection.expect()).await?;
+    Ok((frame_kind, Reader::shared(body)))
 }
 
 /// Consecutive pages of one database. Their hashes are sent in one frame.
@@ -127,18 +125,15 @@ pub(crate) async fn send(
         answers: VecDeque::new(),
         installed: None,
     };
-    let mut blocks = blocks(&offer.databases);
-    let mut block = blocks.next();
-    if let Some(first) = block {
-        sender.ask(first).await?;
+    let mut blocks = blocks(&offer.databases).peekable();
+    if let Some(first) = blocks.peek() {
+        sender.ask(*first).await?;
     }
-    while let Some(this) = block {
-        let following = blocks.next();
-        if let Some(following) = following {
-            sender.ask(following).await?;
+    while let Some(block) = blocks.next() {
+        if let Some(following) = blocks.peek() {
+            sender.ask(*following).await?;
         }
-        sender.send_missing(this).await?;
-        block = following;
+        sender.send_missing(block).await?;
     }
     sender.put(FrameBuilder::new(kind::END, 0).finish()).await?;
     loop {
@@ -365,7 +360,7 @@ where
         let reason = error.to_string();
         let mut frame = FrameBuilder::new(kind::FAILED, reason.len() + 2);
         put_text(frame.fields(), &reason);
-        put(receiver.connection, frame.finish()).await?;
+        in_time(receiver.connection.send(frame.finish())).await?;
         // The sender is still writing. If this side closed now, the error message could be lost. So
         // wait for the sender to close first.
         let closed = async { while let Ok(Some(_)) = receiver.connection.reader.next().await {} };
@@ -410,7 +405,7 @@ impl Receiver<'_> {
         let vote = alive(self.connection, finish).await?;
         let mut frame = FrameBuilder::new(kind::INSTALLED, 24);
         put_vote(frame.fields(), log_vote(&vote));
-        put(self.connection, frame.finish()).await
+        in_time(self.connection.send(frame.finish())).await
     }
 
     /// Returns the offer of the database `id`. Fails if the database was not offered, or if `pages`
@@ -443,7 +438,7 @@ impl Receiver<'_> {
             fields.put_u32_le(range.first);
             fields.put_u32_le(range.count);
         }
-        put(self.connection, frame.finish()).await
+        in_time(self.connection.send(frame.finish())).await
     }
 
     async fn pages(&mut self, mut reader: Reader<Bytes>) -> Result<(), TransferError> {
@@ -464,7 +459,7 @@ impl Receiver<'_> {
             }
         });
         taken.await?;
-        put(self.connection, FrameBuilder::new(kind::TAKEN, 0).finish()).await
+        in_time(self.connection.send(FrameBuilder::new(kind::TAKEN, 0).finish())).await
     }
 
     async fn with_sink<T: Send + 'static>(
@@ -493,7 +488,7 @@ async fn alive<T>(
             biased;
             result = work.as_mut() => return result,
             () = tokio::time::sleep(limits::SNAPSHOT_SILENCE_MAX / 10) => {
-                put(connection, FrameBuilder::new(kind::ALIVE, 0).finish()).await?;
+                in_time(connection.send(FrameBuilder::new(kind::ALIVE, 0).finish())).await?;
             }
         }
     }

@@ -64,9 +64,10 @@ pub(crate) fn described_of(
     let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
     let mut reader = Reader::new(&offer.about);
     let described = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
-    let last_change = match reader.rest().is_empty() {
-        true => None,
-        false => Some(LogId { term: reader.u64()?, index: reader.u64()? }),
+    let last_change = if reader.rest().is_empty() {
+        None
+    } else {
+        Some(LogId { term: reader.u64()?, index: reader.u64()? })
     };
     reader.finish()?;
     if described.folded.point.page_count == offer.page_count {

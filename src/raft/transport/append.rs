@@ -231,8 +231,7 @@ impl AppendLink {
         if waiting.sequence != sequence {
             return Err(invalid("answers out of order"));
         }
-        let speaks = self.identity.promises().check(self.identity.node());
-        speaks.map_err(io::Error::other)?;
+        self.identity.check_not_recovering().map_err(io::Error::other)?;
         self.waiting_bytes -= waiting.bytes;
         self.heard = Instant::now();
         self.room_bytes.store(room_bytes, Ordering::Relaxed);
@@ -423,10 +422,10 @@ impl AppendClient {
     }
 
     async fn open(&mut self) -> Result<(), ConnectError> {
-        if let Err(silent) = self.identity.promises().check(self.identity.node()) {
+        if let Err(recovering) = self.identity.check_not_recovering() {
             // A silent node must not act as leader. So it sends no appends, and its lease expires.
             self.state = LinkState::Closed;
-            let (address, reason) = (self.address.get(), silent.to_string());
+            let (address, reason) = (self.address.get(), recovering.to_string());
             return Err(ConnectError::Refused { address, reason });
         }
         loop {

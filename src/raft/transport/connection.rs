@@ -32,7 +32,7 @@ use crate::raft::codec::frames::{
 };
 use crate::raft::config::RaftTimeouts;
 use crate::raft::divergence::History;
-use crate::raft::promises::Promises;
+use crate::raft::promises::{Promises, Silent};
 use crate::raft::trust::{Certainty, Unsure};
 use quire_base::{MemberInfo, NodeId, address, limits};
 use quire_client::{Dial, PlainDial, Stream};
@@ -157,6 +157,11 @@ impl Identity {
         &self.promises
     }
 
+    /// Fails while this node is recovering: it may have forgotten votes or acknowledgements.
+    pub(super) fn check_not_recovering(&self) -> Result<(), Silent> {
+        self.promises.check(self.node)
+    }
+
     pub(crate) fn set_history(&self, history: Arc<History>) {
         self.history.get_or_init(|| history);
     }
@@ -204,9 +209,8 @@ impl Identity {
         if let Some(names) = self.names.get() {
             names.keep(members);
         }
-        let standing = |member: &MemberInfo| match member.votes() {
-            true => Standing::Votes,
-            false => Standing::DoesNotVote,
+        let standing = |member: &MemberInfo| {
+            if member.votes() { Standing::Votes } else { Standing::DoesNotVote }
         };
         let mut known = self.members.lock();
         known.standings = members.iter().map(|of| (of.id, standing(of))).collect();

@@ -205,7 +205,7 @@ impl Network {
 
     /// True while this node may have forgotten a promise.
     pub(crate) fn is_silent(&self) -> bool {
-        self.promises().check(self.shared.identity.node()).is_err()
+        self.promises().is_silent()
     }
 
     /// Copies the addresses from the membership, and forgets removed members.
@@ -346,7 +346,7 @@ impl PeerClient {
     /// distant or slow peer. It also takes a late answer, if that campaign still runs.
     async fn ask(&self, request: PeerRequest, limit: Duration) -> Result<Bytes, RpcError> {
         let identity = &self.shared.identity;
-        identity.promises().check(identity.node()).map_err(NetworkError::from_string)?;
+        identity.check_not_recovering().map_err(NetworkError::from_string)?;
         identity.promises().trust().check_election(&request).map_err(NetworkError::from_string)?;
         self.shared.lease.check().map_err(NetworkError::from_string)?;
         self.known.calls.ask(request, limit).await.map_err(|error| match error {
@@ -373,10 +373,10 @@ impl PeerClient {
     }
 
     fn check_may_campaign(&self) -> Result<(), RpcError> {
-        match self.shared.campaigns.may_begin() {
-            true => Ok(()),
-            false => Err(NetworkError::from_string("another campaign runs").into()),
+        if !self.shared.campaigns.may_begin() {
+            return Err(NetworkError::from_string("another campaign runs").into());
         }
+        Ok(())
     }
 
     async fn send_snapshot(

@@ -36,11 +36,11 @@ use crate::raft::codec::messages::{
 };
 use crate::raft::contact::{quorum_silence, silence_max};
 use crate::raft::lease::LeaseGuard;
-use crate::raft::promises::{Promise, Silent};
+use crate::raft::promises::Promise;
 use crate::raft::snapshot::transfer::{self, TransferError};
-use crate::raft::snapshot::{SnapshotHandle, SnapshotSink};
+use crate::raft::snapshot::{ReadySnapshot, SnapshotHandle, SnapshotSink};
 use crate::raft::types::{
-    AppendAnswer, AppendRequest, Command, RaftOf, RaftVote, Snapshot, TransferAnswer,
+    AppendAnswer, AppendRequest, Command, RaftOf, RaftVote, Snapshot, SnapshotMeta, TransferAnswer,
     TransferRequest, TypeConfig, VoteAnswer, VoteRequest, log_vote,
 };
 use quire_base::{Executor, NodeId, limits};
@@ -283,10 +283,6 @@ async fn admit_peer(
 }
 
 impl PeerHandler {
-    fn check_not_silent(&self) -> Result<(), Silent> {
-        self.identity.promises().check(self.identity.node())
-    }
-
     fn check_term(&self, from: NodeId, vote: &RaftVote) -> io::Result<()> {
         self.identity.promises().check_term(log_vote(vote).term).map_err(|error| {
             self.note_refused(from, &error.to_string());
@@ -433,7 +429,7 @@ async fn serve_appends(
             biased;
             answer = appends.next() => {
                 let (sequence, answer) = answer?;
-                handler.check_not_silent().map_err(io::Error::other)?;
+                handler.identity.check_not_recovering().map_err(io::Error::other)?;
                 if !matches!(answer, AppendAnswer::HigherVote(_)) {
                     handler.hooks.heard_leader(from);
                 }
@@ -552,7 +548,7 @@ async fn answer(
     if !handler.hooks.has_history() {
         return Err(PeerRefusal::new("this node has no log yet"));
     }
-    handler.check_not_silent().map_err(PeerRefusal::new)?;
+    handler.identity.check_not_recovering().map_err(PeerRefusal::new)?;
     handler.identity.promises().trust().check_election(&request).map_err(PeerRefusal::new)?;
     handler.lease.check().map_err(PeerRefusal::new)?;
     let vote = match &request {
@@ -602,8 +598,8 @@ async fn install(
     handler: &PeerHandler,
     from: NodeId,
     vote: RaftVote,
-    meta: crate::raft::types::SnapshotMeta,
-    ready: crate::raft::snapshot::ReadySnapshot,
+    meta: SnapshotMeta,
+    ready: ReadySnapshot,
 ) -> io::Result<RaftVote> {
     handler.check_leader(from, &vote)?;
     let snapshot = Snapshot { meta, snapshot: SnapshotHandle::Ready(ready) };

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use super::entry::{Done, Entry, LogId, LogState, Vote, index_of};
 use super::index::{Index, Location};
+use super::record::{COUNT_END, PAYLOAD_BYTES_MAX, Record, record_bytes};
 use quire_disk::DiskFile;
 
 /// Memory of a cached entry in addition to its payload.
@@ -125,7 +126,7 @@ impl Front {
             }
             Request::Vote(vote) => self.state.vote = Some(*vote),
             Request::TruncateAfter(last_kept) => {
-                self.state.apply(&super::record::Record::TruncateAfter(*last_kept));
+                self.state.apply(&Record::TruncateAfter(*last_kept));
                 let keep = index_of(*last_kept);
                 while let Some(last) = self.cache.back()
                     && Some(last.entry.id.index) > keep
@@ -135,7 +136,7 @@ impl Front {
                 }
             }
             Request::Purge(upto) => {
-                self.state.apply(&super::record::Record::Purge(*upto));
+                self.state.apply(&Record::Purge(*upto));
                 while let Some(first) = self.cache.front()
                     && first.entry.id.index <= upto.index
                 {
@@ -153,16 +154,16 @@ impl Front {
             Request::Append(entries) => {
                 let mut next = self.state.next_index();
                 for entry in entries {
-                    if entry.id.index >= super::record::COUNT_END {
+                    if entry.id.index >= COUNT_END {
                         return Err(format!("entry {}: the index is too large", entry.id.index));
                     }
-                    if next.is_some_and(|next| next != entry.id.index) {
-                        let (got, next) = (entry.id.index, next.unwrap_or(0));
+                    if let Some(next) = next.filter(|next| *next != entry.id.index) {
+                        let got = entry.id.index;
                         return Err(format!(
                             "entry {got} does not follow the log: expected entry {next}"
                         ));
                     }
-                    if entry.payload.len() > super::record::PAYLOAD_BYTES_MAX {
+                    if entry.payload.len() > PAYLOAD_BYTES_MAX {
                         return Err(format!("entry {} is too large", entry.id.index));
                     }
                     next = Some(entry.id.index + 1);
@@ -191,7 +192,7 @@ impl Front {
                 self.purge_limit
                     .map_or("no entry".to_owned(), |max| format!("entries up to {max}"))
             )),
-            Request::Purge(upto) if upto.index >= super::record::COUNT_END => {
+            Request::Purge(upto) if upto.index >= COUNT_END => {
                 Err(format!("cannot purge up to entry {}: the index is too large", upto.index))
             }
             Request::Purge(_) => Ok(()),
@@ -243,7 +244,7 @@ impl Front {
         }
         let skip = usize::try_from(from.saturating_sub(cached_from)).unwrap_or(usize::MAX);
         for Cached { entry, .. } in self.cache.iter().skip(skip) {
-            bytes = bytes.saturating_add(super::record::record_bytes(entry.payload.len()));
+            bytes = bytes.saturating_add(record_bytes(entry.payload.len()));
             let some = !found.places.is_empty() || !found.cached.is_empty();
             if entry.id.index >= to || (bytes > bytes_max && some) {
                 break;
@@ -260,7 +261,7 @@ impl Front {
         let on_their_way = on_their_way
             .take_while(|cached| cached.call > self.calls_written && cached.entry.id.index >= index)
             .filter(|cached| self.index.get(cached.entry.id.index).is_none())
-            .map(|cached| super::record::record_bytes(cached.entry.payload.len()) as u64);
+            .map(|cached| record_bytes(cached.entry.payload.len()) as u64);
         self.index.bytes_since(index) + on_their_way.sum::<u64>()
     }
 }

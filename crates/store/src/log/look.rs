@@ -6,11 +6,9 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::entry::{Entry, LogError, LogId, LogState};
 use super::index::Index;
-use super::record::{Record, SEGMENT_HEADER_BYTES, decode, seal};
+use super::record::{SEGMENT_HEADER_BYTES, decode, seal};
 use super::recover::{Recovered, recover};
 use quire_disk::{Disk, DiskFile, read_exact_at};
 
@@ -63,11 +61,8 @@ impl ReadOnlyLog {
         } else if let Some(file) = self.segments.get(&place.segment) {
             read_exact_at(&**file, &mut bytes, place.offset)?;
         }
-        match decode(&bytes, place.segment, place.offset).map(|decoded| decoded.record) {
-            Some(Record::Entry { id, kind, payload }) => {
-                Ok(Some(Entry { id, kind, payload: Bytes::copy_from_slice(payload) }))
-            }
-            _ => Err(io::ErrorKind::InvalidData.into()),
-        }
+        let decoded = decode(&bytes, place.segment, place.offset);
+        let entry = decoded.and_then(|decoded| decoded.record.to_entry());
+        Ok(Some(entry.ok_or(io::ErrorKind::InvalidData)?))
     }
 }

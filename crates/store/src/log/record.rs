@@ -14,9 +14,10 @@
 
 use std::ops::Range;
 
+use bytes::{Buf as _, Bytes};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::entry::{EntryKind, LogId, LogState, Vote, index_of};
+use super::entry::{Entry, EntryKind, LogId, LogState, Vote, index_of};
 
 /// Bytes of a record before its payload.
 pub(super) const RECORD_HEADER_BYTES: usize = 48;
@@ -74,6 +75,14 @@ pub(super) enum Record<'a> {
     Purge(LogId),
     /// Last committed entry.
     Committed(Option<LogId>),
+}
+
+impl Record<'_> {
+    /// Returns a copy of the entry, if this record is one.
+    pub(super) fn to_entry(self) -> Option<Entry> {
+        let Record::Entry { id, kind, payload } = self else { return None };
+        Some(Entry { id, kind, payload: Bytes::copy_from_slice(payload) })
+    }
 }
 
 impl LogState {
@@ -431,13 +440,9 @@ fn put_u64(out: &mut [u8], at: usize, value: u64) {
 }
 
 fn get_u32(bytes: &[u8], at: usize) -> u32 {
-    let mut four = [0; 4];
-    four.copy_from_slice(&bytes[at..at + 4]);
-    u32::from_le_bytes(four)
+    (&bytes[at..]).get_u32_le()
 }
 
 fn get_u64(bytes: &[u8], at: usize) -> u64 {
-    let mut eight = [0; 8];
-    eight.copy_from_slice(&bytes[at..at + 8]);
-    u64::from_le_bytes(eight)
+    (&bytes[at..]).get_u64_le()
 }

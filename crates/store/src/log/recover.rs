@@ -50,6 +50,10 @@ pub(super) fn segment_number(name: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok().filter(|number| *number < u64::from(u32::MAX))
 }
 
+pub(super) fn segment_numbers(disk: &dyn Disk) -> std::io::Result<BTreeSet<u64>> {
+    Ok(disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect())
+}
+
 /// Result of the recovery. `state`, `index` and `chain` do not yet include the last group.
 #[derive(Default)]
 pub(super) struct Recovered {
@@ -102,8 +106,7 @@ fn is_covered(next: &SegmentHeader, covered: Option<LogId>) -> bool {
 /// Reads all segments of the log. `covered` is the last entry that the checkpoint contains, so the
 /// entries up to `covered` may be missing.
 pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recovered, LogError> {
-    let numbers: BTreeSet<u64> =
-        disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect();
+    let numbers = segment_numbers(disk)?;
     let mut recovered = Recovered {
         next_segment: numbers.last().map_or(1, |last| last + 1),
         ..Recovered::default()
@@ -324,7 +327,7 @@ fn no_later_group(
 /// Finds a segment that a newer version of Quire wrote. Returns a text with the segment's path and
 /// format. Changes nothing on the disk.
 pub fn newer_format(disk: &dyn Disk) -> std::io::Result<Option<String>> {
-    for number in disk.list(DIR)?.iter().filter_map(|name| segment_number(name)) {
+    for number in segment_numbers(disk)? {
         let file = disk.open(&segment_path(number))?;
         match read_header(&*file, number) {
             Err(LogError::Format { segment, found }) => {

@@ -25,14 +25,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
-use bytes::Bytes;
-
 use super::entry::{Entry, EntryKind, LogError, LogId, LogState, Vote, index_of};
 use super::record::{
     ALIGN_BYTES, Decoded, RECORD_HEADER_BYTES, Record, SEGMENT_HEADER_BYTES, SegmentHeader,
     chain_after, decode, find, push, record_bytes, seal, seal_one,
 };
-use super::recover::{DIR, read, read_header, scan, segment_number, segment_path};
+use super::recover::{DIR, read, read_header, scan, segment_number, segment_numbers, segment_path};
 use quire_disk::{self, Disk};
 
 /// Directory for copies of damaged segments.
@@ -122,19 +120,13 @@ pub fn examine(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Examined, L
 /// Returns the newest readable membership entry, which has the addresses of the peers.
 pub fn newest_membership(disk: &dyn Disk) -> Result<Option<Entry>, LogError> {
     let mut newest: Option<Entry> = None;
-    for number in segments(disk)? {
-        let bytes = read(&*disk.open(&segment_path(number))?, None)?;
-        let mut at = SEGMENT_HEADER_BYTES;
-        while let Some((place, decoded)) = find(&bytes, number, at, |_| true) {
-            if let Record::Entry { id, kind: EntryKind::Membership, payload } = decoded.record
-                && newest.as_ref().is_none_or(|newest| newest.id < id)
-            {
-                let payload = Bytes::copy_from_slice(payload);
-                newest = Some(Entry { id, kind: EntryKind::Membership, payload });
-            }
-            at = place + decoded.bytes;
+    each_readable(disk, |record| {
+        if let Record::Entry { id, kind: EntryKind::Membership, .. } = record
+            && newest.as_ref().is_none_or(|newest| newest.id < id)
+        {
+            newest = record.to_entry();
         }
-    }
+    })?;
     Ok(newest)
 }
 
@@ -147,19 +139,13 @@ pub fn readable(
     bytes_max: usize,
 ) -> Result<Vec<Entry>, LogError> {
     let mut found = BTreeMap::new();
-    for number in segments(disk)? {
-        let bytes = read(&*disk.open(&segment_path(number))?, None)?;
-        let mut at = SEGMENT_HEADER_BYTES;
-        while let Some((place, decoded)) = find(&bytes, number, at, |_| true) {
-            if let Record::Entry { id, kind, payload } = decoded.record
-                && wanted.contains(&id.index)
-            {
-                let payload = Bytes::copy_from_slice(payload);
-                found.insert(id.index, Entry { id, kind, payload });
-            }
-            at = place + decoded.bytes;
+    each_readable(disk, |record| {
+        if let Record::Entry { id, .. } = record
+            && wanted.contains(&id.index)
+        {
+            found.extend(record.to_entry().map(|entry| (id.index, entry)));
         }
-    }
+    })?;
     let mut bytes = 0;
     let consecutive = std::iter::from_fn(|| found.remove(&wanted.next()?));
     let fits = |entry: &Entry| {
@@ -170,13 +156,22 @@ pub fn readable(
     Ok(consecutive.take_while(fits).collect())
 }
 
-fn segments(disk: &dyn Disk) -> Result<Vec<u64>, LogError> {
-    Ok(disk.list(DIR)?.iter().filter_map(|name| segment_number(name)).collect())
+/// Visits each record that matches its checksum, oldest first, also those after damage.
+fn each_readable(disk: &dyn Disk, mut visit: impl FnMut(Record<'_>)) -> Result<(), LogError> {
+    for number in segment_numbers(disk)? {
+        let bytes = read(&*disk.open(&segment_path(number))?, None)?;
+        let mut at = SEGMENT_HEADER_BYTES;
+        while let Some((offset, decoded)) = find(&bytes, number, at, |_| true) {
+            visit(decoded.record);
+            at = offset + decoded.bytes;
+        }
+    }
+    Ok(())
 }
 
 /// Repairs a segment header with a single changed byte, if there is one.
 fn repair_header(disk: &dyn Disk) -> Result<Option<Repaired>, LogError> {
-    for number in segments(disk)? {
+    for number in segment_numbers(disk)? {
         let file = disk.open(&segment_path(number))?;
         if read_header(&*file, number)?.is_some() {
             continue;
@@ -196,21 +191,19 @@ fn repair_header(disk: &dyn Disk) -> Result<Option<Repaired>, LogError> {
 fn patched_header(bytes: &[u8], number: u64) -> Option<[u8; SEGMENT_HEADER_BYTES]> {
     let first = bytes.get(SEGMENT_HEADER_BYTES..)?;
     let decoded = decode(first, number, SEGMENT_HEADER_BYTES as u64)?;
-    let mut fits = each_patch(&bytes[..SEGMENT_HEADER_BYTES], |patched| {
+    let header = only_patch(&bytes[..SEGMENT_HEADER_BYTES], |patched| {
         SegmentHeader::decode(patched).is_ok_and(|header| {
             header.segment == number
                 && header.first_group == decoded.group
                 && chain_after(first, header.chain) == decoded.chain
         })
     });
-    match (fits.pop(), fits.is_empty()) {
-        (Some(header), true) => header.try_into().ok(),
-        _ => None,
-    }
+    header?.try_into().ok()
 }
 
-/// Tries every change of one byte in `bytes`. Returns the results that `good` accepts.
-fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
+/// Tries every change of one byte in `bytes`. Returns the result that `good` accepts, if there is
+/// exactly one.
+fn only_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Option<Vec<u8>> {
     let mut work = bytes.to_vec();
     let mut found = Vec::new();
     for at in 0..work.len() {
@@ -222,7 +215,7 @@ fn each_patch(bytes: &[u8], good: impl Fn(&[u8]) -> bool) -> Vec<Vec<u8>> {
             work[at] ^= change;
         }
     }
-    found
+    found.pop().filter(|_| found.is_empty())
 }
 
 /// Restores the first group of `segment` from the end of the previous segment. This is possible
@@ -265,7 +258,7 @@ fn copied_again(disk: &dyn Disk, segment: u64) -> Result<Option<Vec<u8>>, LogErr
 
 /// Finds the gap at `offset` of `segment`. `None` when the damage is of another kind.
 fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, LogError> {
-    let numbers = segments(disk)?;
+    let numbers = segment_numbers(disk)?;
     if !numbers.contains(&segment) {
         return Ok(None);
     }
@@ -357,12 +350,9 @@ impl Gap {
     /// gap. `entries` must begin at the start of [`Gap::needs`].
     pub fn repair(&self, disk: &dyn Disk, entries: &[Entry]) -> io::Result<Option<Repaired>> {
         let Some(records) = self.search(entries) else { return Ok(None) };
-        let (count, others) = records.iter().fold((0, 0), |(entries, others), record| {
-            let entry = usize::from(matches!(record, Record::Entry { .. }));
-            (entries + entry, others + 1 - entry)
-        });
+        let count = records.iter().filter(|record| matches!(record, Record::Entry { .. })).count();
         let Some(bytes) = self.filled(&records) else { return Ok(None) };
-        let what = format!("entries: {count}, other records: {others}");
+        let what = format!("entries: {count}, other records: {}", records.len() - count);
         replace(disk, self.segment, &bytes, &what).map(Some)
     }
 
@@ -371,15 +361,14 @@ impl Gap {
         if self.lost.len() > PATCH_BYTES_MAX {
             return None;
         }
-        let mut fits = each_patch(&self.bytes[start..end], |patched| {
+        let record = only_patch(&self.bytes[start..end], |patched| {
             let Some(decoded) = decode(patched, self.segment, start as u64) else { return false };
             let mut state = self.state;
             state.apply(&decoded.record);
             decoded.bytes == patched.len()
                 && chain_after(patched, self.chain) == decoded.chain
                 && self.leads_on(decoded.chain, state)
-        });
-        let (Some(record), true) = (fits.pop(), fits.is_empty()) else { return None };
+        })?;
         Some([&self.bytes[..start], &record, &self.bytes[end..]].concat())
     }
 

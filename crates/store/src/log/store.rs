@@ -154,11 +154,8 @@ impl Log {
             return Ok(cached);
         }
         let mut entries = Vec::with_capacity(places.len() + cached.len());
-        let mut rest = &places[..];
-        while let Some(n) = adjacent_count(rest) {
-            let (run, after) = rest.split_at(n);
+        for run in places.chunk_by(|(_, before, _), (_, after, _)| is_near(before, after)) {
             read_run(run, &mut entries)?;
-            rest = after;
         }
         entries.extend(cached);
         Ok(entries)
@@ -218,21 +215,16 @@ impl Log {
     }
 }
 
-/// Number of records at the start of `places` that are close enough for one read.
-fn adjacent_count(places: &[(u64, Location, Arc<dyn DiskFile>)]) -> Option<usize> {
-    places.first()?;
-    let near = |pair: &[(u64, Location, _)]| {
-        let (before, after) = (pair[0].1, pair[1].1);
-        let end = before.offset + before.bytes;
-        before.segment == after.segment && (end..=end + READ_GAP_BYTES_MAX).contains(&after.offset)
-    };
-    Some(1 + places.windows(2).take_while(|pair| near(pair)).count())
+/// True if two consecutive records are close enough for one read.
+fn is_near(before: &Location, after: &Location) -> bool {
+    let end = before.offset + before.bytes;
+    before.segment == after.segment && (end..=end + READ_GAP_BYTES_MAX).contains(&after.offset)
 }
 
+/// Reads the entries of `run`, which is not empty, with one system call.
 fn read_run(run: &[(u64, Location, Arc<dyn DiskFile>)], out: &mut Vec<Entry>) -> io::Result<()> {
-    let (Some((_, first, file)), Some((_, last, _))) = (run.first(), run.last()) else {
-        return Ok(());
-    };
+    let (_, first, file) = &run[0];
+    let (_, last, _) = &run[run.len() - 1];
     let bytes = usize::try_from(last.offset + last.bytes - first.offset)
         .map_err(|_| io::Error::from(io::ErrorKind::FileTooLarge))?;
     let mut buf = vec![0; bytes];

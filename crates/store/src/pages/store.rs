@@ -22,6 +22,7 @@ pub(super) mod snapshot;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -218,13 +219,6 @@ impl State {
 
 /// Waiters by version, then in order of their arrival.
 pub(super) type Waiters = BTreeMap<(u64, u64), oneshot::Sender<Resolution>>;
-
-pub(super) fn notify_applied(waiters: Waiters) {
-    for waiter in waiters.into_values() {
-        // The waiter may have been dropped.
-        let _ = waiter.send(Resolution::Applied);
-    }
-}
 
 /// Adds the images of a new version. Returns their page numbers.
 fn link(
@@ -452,9 +446,10 @@ impl Store {
 
     /// Returns the entry of this database in the checkpoint record: the position of its base file.
     pub fn described(&self) -> DatabaseDescription {
-        let folded = self.with_state(|s| Folded { point: s.base, place: s.base_place });
-        let (id, name, page_size) = (self.id, self.name(), self.page_size);
-        DatabaseDescription { id, name, page_size, folded }
+        let state = self.state.lock();
+        let folded = Folded { point: state.base, place: state.base_place };
+        drop(state);
+        DatabaseDescription { id: self.id, name: self.name(), page_size: self.page_size, folded }
     }
 
     // ---- on the leader: open, freeze, publish, propose
@@ -522,11 +517,9 @@ impl Store {
             return true;
         }
         let _permit = self.take_permit();
-        let (open, epoch) = {
-            let state = self.state.lock();
-            (state.open, state.epoch)
-        };
-        if open.is_none() && epoch == 0 {
+        // Only a holder of the permit changes the term or the epoch.
+        let open = self.open_term();
+        if open.is_none() && self.epoch() == 0 {
             self.rewind_locked(Some(term));
             return true;
         }
@@ -566,18 +559,8 @@ impl Store {
         epoch
     }
 
-    pub(super) fn take_permit(&self) -> PermitGuard<'_> {
-        let mut taken = self.permit_taken.lock();
-        while *taken {
-            self.permit_free.wait(&mut taken);
-        }
-        *taken = true;
-        PermitGuard { store: self }
-    }
-
-    pub(super) fn release_permit(&self) {
-        *self.permit_taken.lock() = false;
-        self.permit_free.notify_one();
+    pub(super) fn take_permit(&self) -> PublishPermit<&Store> {
+        PublishPermit::take(self)
     }
 
     /// Returns the term and the sequence number for a new delta that was made on `snapshot`. Fails
@@ -603,7 +586,7 @@ impl Store {
     pub fn publish(self: &Arc<Store>, frozen: Frozen) -> (Snapshot, Waiting) {
         let Frozen { permit, point, images, encoded } = frozen;
         let mut overlay = self.overlay.write();
-        let keep = self.with_state(|state| state.keep());
+        let keep = self.state.lock().keep();
         let pages = link(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         assert_eq!(state.head.version + 1, point.version, "the permit protects the head");
@@ -701,7 +684,7 @@ impl Store {
             && !self.is_partial()
             && !self.in_doubt.load(Ordering::Acquire)
             && self.overlay.write().free_unused()
-            && self.with_state(|state| state.free_unused())
+            && self.state.lock().free_unused()
     }
 
     // ---- on every member: apply
@@ -720,8 +703,7 @@ impl Store {
         state.advance(place);
         let resolved = state.take_resolved();
         drop(state);
-        notify_applied(resolved);
-        self.note_progress();
+        self.notify_applied(resolved);
         true
     }
 
@@ -738,7 +720,7 @@ impl Store {
     /// applied and head to `point`. The caller has computed `images` from the bytes of the delta.
     pub(super) fn link_applied(&self, point: Point, images: Vec<(PageNo, Image)>, place: Place) {
         let mut overlay = self.overlay.write();
-        let keep = self.with_state(|state| state.keep());
+        let keep = self.state.lock().keep();
         link(&mut overlay, point.version, images, &keep);
         let mut state = self.state.lock();
         let left = std::mem::replace(&mut state.applied, point);
@@ -747,12 +729,16 @@ impl Store {
         let resolved = state.take_resolved();
         drop((state, overlay));
         self.note_changed();
-        notify_applied(resolved);
-        self.note_progress();
+        self.notify_applied(resolved);
     }
 
-    pub(super) fn with_state<T>(&self, with: impl FnOnce(&mut State) -> T) -> T {
-        with(&mut self.state.lock())
+    /// Reports a move of applied. The caller has released the state's lock.
+    pub(super) fn notify_applied(&self, waiters: Waiters) {
+        for waiter in waiters.into_values() {
+            // The waiter may have been dropped.
+            let _ = waiter.send(Resolution::Applied);
+        }
+        self.note_progress();
     }
 
     pub(super) fn note_progress(&self) {
@@ -766,13 +752,24 @@ impl Store {
     }
 }
 
-pub(super) struct PermitGuard<'a> {
-    store: &'a Store,
+/// Holds the publish permit of a store. A frozen delta owns its store (`S` is an `Arc`), because it
+/// keeps the permit between two calls of SQLite.
+pub(crate) struct PublishPermit<S: Deref<Target = Store>>(S);
+
+impl<S: Deref<Target = Store>> PublishPermit<S> {
+    pub(super) fn take(store: S) -> PublishPermit<S> {
+        let mut taken = store.permit_taken.lock();
+        store.permit_free.wait_while(&mut taken, |taken| *taken);
+        *taken = true;
+        drop(taken);
+        PublishPermit(store)
+    }
 }
 
-impl Drop for PermitGuard<'_> {
+impl<S: Deref<Target = Store>> Drop for PublishPermit<S> {
     fn drop(&mut self) {
-        self.store.release_permit();
+        *self.0.permit_taken.lock() = false;
+        self.0.permit_free.notify_one();
     }
 }
 

@@ -144,7 +144,7 @@ impl Store {
         if self.half_copied.load(Ordering::Acquire) || !self.has_ckpt.load(Ordering::Acquire) {
             return Ok(());
         }
-        super::moves::remove(&*self.node.disk, &ckpt_path(self.stem().as_str()))?;
+        remove(&*self.node.disk, &ckpt_path(self.stem().as_str()))?;
         self.has_ckpt.store(false, Ordering::Release);
         Ok(())
     }
@@ -208,10 +208,11 @@ impl Store {
                 self.forget_cached_hashes();
             }
             let mut overlay = self.overlay.write();
-            let keep = self.with_state(|state| {
-                (state.base, state.base_place) = (point, folded.place);
-                state.keep()
-            });
+            let mut state = self.state.lock();
+            state.base = point;
+            state.base_place = folded.place;
+            let keep = state.keep();
+            drop(state);
             overlay.folded(point.version, point.page_count, &keep);
             self.half_copied.store(false, Ordering::Release);
         }

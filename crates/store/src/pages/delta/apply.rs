@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use quire_base::codec::Reader;
+use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DeltaId, limits};
 use quire_disk::{OpenError as _, with_descriptor};
@@ -23,7 +23,7 @@ use super::{ChangedPage, DeltaHeader};
 use crate::pages::page::{Image, PageNo, page_hash};
 use crate::pages::spill::Spill;
 use crate::pages::store::snapshot::ALWAYS_VALID;
-use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store, notify_applied};
+use crate::pages::store::{ApplyOutcome, PendingVersion, State, Store};
 use crate::pages::{Applied, PagesError, Place, Point};
 
 /// One part of a delta, as a log entry contains it.
@@ -101,7 +101,7 @@ impl Store {
         self.rewind();
         let patched = || -> Result<(), PagesError> {
             let mut patch = self.begin_patch(header, limits::TRANSACTION_HEAP_BYTES_MAX)?;
-            self.patch(&mut patch, bytes.get(DeltaHeader::BYTES..).unwrap_or_default())?;
+            self.patch(&mut patch, pages_of(0, bytes))?;
             self.finish_patch(patch, place)
         };
         patched().map_err(|error| self.mark_apply_failure(error))?;
@@ -131,8 +131,7 @@ impl Store {
         }
         let resolved = state.take_resolved();
         drop(state);
-        notify_applied(resolved);
-        self.note_progress();
+        self.notify_applied(resolved);
         true
     }
 
@@ -209,14 +208,13 @@ impl Store {
             *self.stage.lock() = Some(stage);
             return Ok(ApplyOutcome::Staged);
         }
-        let Stage { gathered, .. } = stage;
-        match gathered {
+        match stage.gathered {
             Gathered::Foreign(patch) if !self.fence(&patch.header) => {
                 return Ok(ApplyOutcome::Refused);
             }
             Gathered::Foreign(patch) => self.finish_patch(*patch, place)?,
             Gathered::Own(parts) => {
-                let header = self.header_of(&parts)?;
+                let header = self.decode_header(parts.header())?;
                 let advanced = self.advance_own(header.id, header.digest_after, place);
                 debug_assert!(advanced, "the delta is not pending any more");
             }
@@ -232,29 +230,21 @@ impl Store {
     /// Discards the stage if its delta is from a term before `term`. Called for an entry of `term`:
     /// after that entry, the missing parts from an earlier term can no longer arrive.
     pub fn discard_stage_before(&self, term: u64) {
-        let mut stage = self.stage.lock();
-        if stage.as_ref().is_some_and(|stage| stage.id.term < term) {
-            *stage = None;
-        }
+        self.stage.lock().take_if(|stage| stage.id.term < term);
     }
 
     /// Discards the stage if it belongs to the delta `id`.
     pub fn discard_stage_of(&self, id: DeltaId) {
-        let mut stage = self.stage.lock();
-        if stage.as_ref().is_some_and(|stage| stage.id == id) {
-            *stage = None;
-        }
+        self.stage.lock().take_if(|stage| stage.id == id);
     }
 
     /// Begins a stage with the first part. Returns `None` if the fence refuses the delta.
     fn begin_stage(&self, part: &Part<'_>, before: &Applied) -> Result<Option<Stage>, PagesError> {
-        let header = DeltaHeader::decode(&mut Reader::new(part.bytes)).map_err(|error| {
-            self.set_damaged(format!("cannot decode a committed delta: {error}"))
-        })?;
+        let header = self.decode_header(part.bytes)?;
         if header.id != part.id || !self.fence(&header) {
             return Ok(None);
         }
-        let own = self.with_state(|state| own_parts(state, &header));
+        let own = own_parts(&self.state.lock(), &header);
         let gathered = match own {
             Some(parts) => Gathered::Own(parts),
             None => {
@@ -267,13 +257,13 @@ impl Store {
 
     fn gather(&self, stage: &mut Stage, part: &Part<'_>) -> Result<(), PagesError> {
         if let Gathered::Own(parts) = &stage.gathered {
-            if self.with_state(|state| is_front(state, part.id)) {
+            if is_front(&self.state.lock(), part.id) {
                 return Ok(());
             }
             // A rewind has dropped the pending delta and its page images. The earlier parts were
             // not patched when they arrived, so they are patched now.
             let parts = parts.clone();
-            let mut patch = self.begin_patch(&self.header_of(&parts)?, 0)?;
+            let mut patch = self.begin_patch(&self.decode_header(parts.header())?, 0)?;
             for number in 0..part.number {
                 let bytes = parts.read(number)?;
                 self.patch(&mut patch, pages_of(number, &bytes))?;
@@ -286,25 +276,22 @@ impl Store {
         }
     }
 
-    fn header_of(&self, parts: &Parts) -> Result<DeltaHeader, PagesError> {
-        DeltaHeader::decode(&mut Reader::new(parts.header())).map_err(|error| {
-            self.set_damaged(format!("cannot decode this node's own delta: {error}"))
-        })
+    /// Decodes the header of a committed delta. Marks the copy as damaged if that fails.
+    pub fn decode_header(&self, delta: &[u8]) -> Result<DeltaHeader, PagesError> {
+        DeltaHeader::decode(&mut Reader::new(delta)).map_err(|error| self.mark_malformed(error))
+    }
+
+    fn mark_malformed(&self, error: Malformed) -> PagesError {
+        self.set_damaged(format!("cannot decode a committed delta: {error}"))
     }
 
     // ANCHOR: fence
     /// True when the delta was made on the applied version. All members get the same result. If the
     /// refused delta is this node's own, the versions above applied are dropped.
     fn fence(&self, header: &DeltaHeader) -> bool {
-        let passes = self.with_state(|state| {
-            let applied = state.applied;
-            if planted(Bug::AppliedTwice) {
-                return true;
-            }
-            header.database == self.id()
-                && header.base_version == applied.version
-                && header.parent == applied.delta
-        });
+        let applied = self.applied();
+        let is_next = header.base_version == applied.version && header.parent == applied.delta;
+        let passes = (header.database == self.id() && is_next) || planted(Bug::AppliedTwice);
         if !passes {
             self.note_doubt();
             self.rewind_refused(header.id);
@@ -334,8 +321,7 @@ impl Store {
 
     /// Makes new images of the changed pages in `bytes`.
     fn patch(&self, patch: &mut Patch, bytes: &[u8]) -> Result<(), PagesError> {
-        let malformed =
-            |error| self.set_damaged(format!("cannot decode a committed delta: {error}"));
+        let malformed = |error| self.mark_malformed(error);
         let mut reader = Reader::new(bytes);
         let mut content = vec![0; self.page_size()];
         while !reader.rest().is_empty() {
@@ -404,7 +390,7 @@ impl Store {
 }
 
 /// Returns the parts of the oldest pending delta, if `header` is the header of that delta.
-fn own_parts(state: &mut State, header: &DeltaHeader) -> Option<Arc<Parts>> {
+fn own_parts(state: &State, header: &DeltaHeader) -> Option<Arc<Parts>> {
     let front = state.pending.front()?;
     let own = front.point.delta == header.id && front.point.digest == header.digest_after;
     match &front.encoded {
@@ -413,7 +399,7 @@ fn own_parts(state: &mut State, header: &DeltaHeader) -> Option<Arc<Parts>> {
     }
 }
 
-fn is_front(state: &mut State, id: DeltaId) -> bool {
+fn is_front(state: &State, id: DeltaId) -> bool {
     state.pending.front().is_some_and(|pending| pending.point.delta == id)
 }
 

@@ -60,10 +60,9 @@ impl Parts {
 
     /// Returns the bytes of part `number`, counted from 0.
     pub fn read(&self, number: u32) -> io::Result<Vec<u8>> {
-        let at = usize::try_from(number).unwrap_or(usize::MAX);
+        let at = number as usize;
         let end = self.ends.get(at).copied().ok_or(io::ErrorKind::NotFound)?;
-        let start = at.checked_sub(1).and_then(|before| self.ends.get(before)).copied();
-        let start = start.unwrap_or(0);
+        let start = if number == 0 { 0 } else { self.ends[at - 1] };
         let mut bytes = if number == 0 { self.header.clone() } else { Vec::new() };
         let from = bytes.len();
         bytes.resize(from + usize::try_from(end - start).unwrap_or(usize::MAX), 0);
@@ -107,9 +106,15 @@ impl PagesWriter {
         if written - self.ended < PART_BYTES as u64 {
             return Ok(());
         }
-        (self.ended, _) = (written, self.ends.push(written));
+        self.ended = written;
+        self.ends.push(written);
+        self.spill_pending()
+    }
+
+    /// Moves the pending pages to the file. Does nothing while the whole delta fits into memory.
+    fn spill_pending(&mut self) -> io::Result<()> {
         match &self.file {
-            Some(file) => {
+            Some(file) if !self.pending.is_empty() => {
                 file.append(&self.pending)?;
                 self.pending.clear();
             }
@@ -119,23 +124,15 @@ impl PagesWriter {
                 self.pending = Vec::with_capacity(limits::PART_BYTES_MAX);
                 self.file = Some(file);
             }
-            None => {}
+            _ => {}
         }
         Ok(())
     }
 
     /// Writes the remaining pages. After that only the header is missing.
     pub(crate) fn end(mut self) -> io::Result<WrittenPages> {
-        if self.file.is_none() && self.pending.len() > self.space.delta_bytes_max() {
-            let file = SpillFile::new(&self.space)?;
-            file.append(&self.pending[DeltaHeader::BYTES..])?;
-            self.pending.clear();
-            self.file = Some(file);
-        }
+        self.spill_pending()?;
         let Some(file) = self.file else { return Ok(WrittenPages::Whole(self.pending)) };
-        if !self.pending.is_empty() {
-            file.append(&self.pending)?;
-        }
         if self.ends.last() != Some(&file.bytes()) {
             self.ends.push(file.bytes());
         }

@@ -17,6 +17,7 @@ use crate::pages::delta::{self, DeltaHeader};
 use crate::pages::overlay::PageMap;
 use crate::pages::page::{Body, Image, PageNo, page_hash};
 use crate::pages::spill::{HeapPage, Spill};
+use crate::pages::store::PublishPermit;
 use crate::pages::store::snapshot::{Snapshot, StillValid};
 use crate::pages::{PagesError, Point, Store};
 
@@ -129,7 +130,8 @@ impl Store {
         let mut out = PagesWriter::new(self.spill());
         let mut images = Vec::with_capacity(numbers.len());
         let mut digest = before.digest;
-        let mut buffers = (vec![0; self.page_size()], Vec::new());
+        let mut old = vec![0; self.page_size()];
+        let mut new_buffer = Vec::new();
         let mut zeros: Option<Body> = None;
         for page in numbers {
             let body = match write.pages.get(&page) {
@@ -138,16 +140,15 @@ impl Store {
                     Body::Heap(HeapPage::new(self.spill(), &vec![0; self.page_size()]))
                 }),
             };
-            let (old, new_buffer) = &mut buffers;
             if body.is_spilled() {
                 new_buffer.resize(self.page_size(), 0);
             }
-            let new = body.load(new_buffer)?;
+            let new = body.load(&mut new_buffer)?;
             if page == 1 {
                 self.check_first_page(new, page_count)?;
             }
             if page <= before.page_count {
-                digest ^= match self.read_page(page, before.version, stands, old) {
+                digest ^= match self.read_page(page, before.version, stands, &mut old) {
                     // The old page is damaged. Storing the whole new page repairs it.
                     Err(PagesError::Damaged { .. }) if self.damage().is_none() => {
                         delta::encode_whole(page, new, out.page());
@@ -155,7 +156,7 @@ impl Store {
                     }
                     old_hash => {
                         let old_hash = old_hash?;
-                        if !delta::encode_changed(page, old, new, out.page()) {
+                        if !delta::encode_changed(page, &old, new, out.page()) {
                             continue;
                         }
                         old_hash
@@ -199,7 +200,7 @@ impl Store {
         let Built { page_count, digest, pages, images } = built;
         let changed_count = u32::try_from(images.len())
             .map_err(|_| PagesError::Refused("too many pages in one transaction"))?;
-        let permit = self.take_permit();
+        let permit = PublishPermit::take(snapshot.store().clone());
         let (term, sequence) = self.identify(snapshot)?;
         let id = DeltaId { term, sequence };
         let before = snapshot.point();
@@ -214,10 +215,6 @@ impl Store {
             changed_count,
         };
         let point = Point { version: before.version + 1, page_count, digest, delta: id };
-        // The guard borrows `self`, so it cannot go into `Frozen`. `Permit` replaces the guard, and
-        // releases the publish permit when it is dropped.
-        std::mem::forget(permit);
-        let permit = Permit { store: snapshot.store().clone() };
         Ok(Frozen { permit, point, images, encoded: pages.stamp(&header) })
     }
 
@@ -236,9 +233,7 @@ impl Store {
         if (*write_version, *read_version) != (1, 1) || *reserved != 0 {
             return Err(PagesError::Refused("the file format of a database cannot be changed"));
         }
-        let mut count = [0; 4];
-        count.copy_from_slice(&page[28..32]);
-        if u32::from_be_bytes(count) != page_count {
+        if page[28..32] != page_count.to_be_bytes() {
             return Err(PagesError::Refused(
                 "the page count in the header differs from the file size",
             ));
@@ -247,20 +242,9 @@ impl Store {
     }
 }
 
-/// The publish permit, held between freezing and publishing.
-pub(crate) struct Permit {
-    store: Arc<Store>,
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.store.release_permit();
-    }
-}
-
 /// A delta that is ready to be published. Dropping it rolls the transaction back.
 pub struct Frozen {
-    pub(crate) permit: Permit,
+    pub(crate) permit: PublishPermit<Arc<Store>>,
     pub(crate) point: Point,
     pub(crate) images: Vec<(PageNo, Image)>,
     pub(crate) encoded: Encoded,

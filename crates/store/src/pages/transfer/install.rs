@@ -120,30 +120,22 @@ impl Plan {
             return Err(damaged("does not match its checksum"));
         }
         let body = body.strip_prefix(MAGIC).ok_or(damaged("has an unknown format"))?;
-        Plan::decode_body(body).map_err(|error| match error {
-            BodyError::Pages(error) => error,
-            BodyError::Malformed(error) => damaged(&error.to_string()),
-        })
+        let (plan, record) =
+            Plan::decode_body(body).map_err(|error| damaged(&error.to_string()))?;
+        Ok(Plan { record: decode_record(record)?, ..plan })
     }
 
-    fn decode_body(body: &[u8]) -> Result<Plan, BodyError> {
+    /// Returns the plan with an empty checkpoint record, and the bytes of that record.
+    fn decode_body(body: &[u8]) -> Result<(Plan, &[u8]), Malformed> {
         let mut reader = Reader::new(body);
         let whole = reader.u8()? != 0;
         let moved = (0..reader.u32()?).map(|_| reader.u64()).collect::<Result<_, _>>()?;
         let dropped =
             (0..reader.u32()?).map(|_| read_name(&mut reader)).collect::<Result<_, _>>()?;
-        let record = decode_record(reader.bytes_u32()?)?;
+        let record = reader.bytes_u32()?;
         reader.finish()?;
-        Ok(Plan { whole, moved, dropped, record })
+        Ok((Plan { whole, moved, dropped, record: CheckpointRecord::default() }, record))
     }
-}
-
-#[derive(Debug, thiserror::Error)]
-enum BodyError {
-    #[error(transparent)]
-    Pages(#[from] PagesError),
-    #[error(transparent)]
-    Malformed(#[from] Malformed),
 }
 
 /// Renames a file, unless that was already done.

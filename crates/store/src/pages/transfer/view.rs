@@ -38,8 +38,7 @@ impl ViewedDatabase {
         for page in first..first + count {
             let start = out.len();
             out.resize(start + page_size, 0);
-            let Some(page_bytes) = out.get_mut(start..) else { continue };
-            if !self.snapshot.read(page, 0, page_bytes)? {
+            if !self.snapshot.read(page, 0, &mut out[start..])? {
                 return Err(PagesError::Refused("the page is beyond the end of the database"));
             }
         }
