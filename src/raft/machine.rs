@@ -24,11 +24,12 @@ use tokio::sync::Notify;
 
 use quire_base::codec::Reader;
 use quire_base::planted::{Bug, planted};
-use quire_base::{DatabaseName, Executor, MemberInfo, Worker, limits};
+use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, Worker, limits};
 use quire_store::log::{self, Log, LogId};
 use quire_store::pages::Applied as AppliedState;
 use quire_store::pages::{
-    ApplyOutcome, Catalog, Change, Changed, DeltaHeader, PagesError, Part, Place, Ready, Store,
+    ApplyOutcome, Catalog, Change, Changed, DeltaHeader, EndOnPanic, PagesError, Part, Place,
+    Ready, Store,
 };
 
 use super::codec::command::{Decoded, STAMP, decode};
@@ -123,6 +124,7 @@ impl Machine {
 
     /// Applies log entries to `store` only, up to the last entry applied here. Blocks.
     fn catch_up(&self, store: &Arc<Store>) -> io::Result<()> {
+        let _guard = EndOnPanic(self.catalog.node_end());
         if planted(Bug::RepairedTooEarly) {
             return Ok(());
         }
@@ -178,6 +180,7 @@ impl Machine {
     /// Applies an entry of small deltas that this node made itself, if that needs no waiting.
     /// Otherwise changes nothing and returns `None`.
     fn apply_at_once(&self, entry: &RaftEntry) -> Option<Applied> {
+        let _guard = EndOnPanic(self.catalog.node_end());
         let EntryPayload::Normal(command) = &entry.payload else { return None };
         let id = log_id(&entry.log_id());
         let mut applied = self.catalog.try_applied()?;
@@ -292,14 +295,14 @@ impl Machine {
     }
 
     fn apply_delta(&self, bytes: &[u8], place: Place) -> io::Result<Outcome> {
-        let header = DeltaHeader::decode(&mut Reader::new(bytes)).map_err(io::Error::other)?;
-        let Some(store) = self.catalog.by_id(header.database) else { return Ok(Outcome::Missing) };
+        let store = database_of(bytes).and_then(|id| self.catalog.by_id(id));
+        let Some(store) = store else { return Ok(Outcome::Missing) };
         if place <= store.place() && !planted(Bug::AppliedTwice) {
             // The database already has this delta. For example, the base can be ahead of the
             // replay of the log after a restart.
             return Ok(Outcome::Applied);
         }
-        self.applied_to(&store, || store.apply(&header, bytes, place))
+        self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, place))
     }
 
     fn apply_part(
@@ -327,6 +330,12 @@ impl Machine {
         }
         outcome_of(applied)
     }
+}
+
+/// Reads the first field of a delta's header. If the rest is malformed, only that database is
+/// damaged. An error would stop all members, and again at each start.
+fn database_of(delta: &[u8]) -> Option<DatabaseId> {
+    Reader::new(delta).u64().ok()
 }
 
 /// Applies the entry that creates a database. In a replay, the catalog may already include it.
@@ -362,10 +371,9 @@ fn catch_up_command(
     match decode(bytes).map_err(io::Error::other)? {
         Decoded::Deltas(deltas) => {
             for (delta, ordinal) in deltas.into_iter().zip(1..) {
-                let header =
-                    DeltaHeader::decode(&mut Reader::new(delta)).map_err(io::Error::other)?;
                 let place = Place { index, ordinal };
-                if header.database == store.id() && place > store.place() {
+                if database_of(delta) == Some(store.id()) && place > store.place() {
+                    let header = store.decode_header(delta).map_err(io_error)?;
                     store.catch_up(&header, delta, place).map_err(io_error)?;
                 }
             }

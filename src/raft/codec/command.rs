@@ -5,9 +5,9 @@
 
 use bytes::Bytes;
 
-use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
-use quire_store::pages::{Change, Part, put_name, read_name, read_page_size};
+use quire_store::pages::{Change, Part, put_bytes, put_len, put_name, read_name, read_page_size};
 
 use crate::raft::types::Command;
 
@@ -51,12 +51,9 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
     let bytes: usize = deltas.iter().map(|delta| delta.len() + DELTA_OVERHEAD_BYTES).sum();
     let mut out = Vec::with_capacity(bytes + 5);
     out.push(DELTAS);
-    // The count and each length fit in a `u32`: the run-ahead window limits the number of deltas,
-    // and the size limit of a log entry limits their lengths.
-    out.extend_from_slice(&u32::try_from(deltas.len()).unwrap_or(u32::MAX).to_le_bytes());
+    put_len(&mut out, deltas.len());
     for delta in deltas {
-        let fits = put_bytes_u32(&mut out, delta);
-        debug_assert!(fits.is_some());
+        put_bytes(&mut out, delta);
     }
     Command(out.into())
 }
@@ -64,7 +61,7 @@ pub fn deltas(deltas: &[Bytes]) -> Command {
 pub fn create(name: &DatabaseName, page_size: usize) -> Command {
     let mut out = vec![CREATE];
     put_name(&mut out, name);
-    out.extend_from_slice(&u32::try_from(page_size).unwrap_or(0).to_le_bytes());
+    put_len(&mut out, page_size);
     Command(out.into())
 }
 
@@ -74,8 +71,7 @@ pub fn part(part: &Part<'_>) -> Command {
     put_delta(part.database, part.id, &mut out);
     out.extend_from_slice(&part.number.to_le_bytes());
     out.push(u8::from(part.last));
-    let fits = put_bytes_u32(&mut out, part.bytes);
-    debug_assert!(fits.is_some());
+    put_bytes(&mut out, part.bytes);
     Command(out.into())
 }
 
@@ -95,7 +91,7 @@ pub fn change(change: &Change) -> Command {
     match change {
         Change::Create { name, page_size } => {
             out.push(CHANGE_CREATE);
-            out.extend_from_slice(&u32::try_from(*page_size).unwrap_or(0).to_le_bytes());
+            put_len(&mut out, *page_size);
             name.iter().for_each(|name| put_name(&mut out, name));
         }
         Change::Rename { id, from, name, replaces } => {

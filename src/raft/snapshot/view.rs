@@ -49,8 +49,7 @@ pub(crate) fn offer_of(
     about.extend(last_change.iter().flat_map(|it| [it.term, it.index]).flat_map(u64::to_le_bytes));
     DatabaseOffer {
         id: described.id,
-        // A page is at most 65,536 bytes long.
-        page_bytes: u32::try_from(described.page_size).unwrap_or(0),
+        page_bytes: u32::try_from(described.page_size).expect("a page has at most 64 KiB"),
         page_count: described.folded.point.page_count,
         about: Bytes::from(about),
     }
@@ -61,7 +60,7 @@ pub(crate) fn offer_of(
 pub(crate) fn described_of(
     offer: &DatabaseOffer,
 ) -> io::Result<(DatabaseDescription, Option<LogId>)> {
-    let page_size = usize::try_from(offer.page_bytes).unwrap_or(0);
+    let page_size = offer.page_bytes as usize;
     let mut reader = Reader::new(&offer.about);
     let described = DatabaseDescription::read_name_and_position(offer.id, page_size, &mut reader)?;
     let last_change = if reader.rest().is_empty() {

@@ -181,6 +181,24 @@ fn whole(parts: &Parts) -> Vec<u8> {
     (0..parts.count()).flat_map(|number| parts.read(number).unwrap()).collect()
 }
 
+/// Each start applies the entry again, so an error would keep all members down.
+#[test]
+fn a_delta_without_a_whole_header_damages_only_its_database() {
+    let mut history = History::new();
+    let replicas = pair(&mut history);
+    let of_database_one = 1_u64.to_le_bytes().to_vec();
+    let of_no_database = vec![2];
+    let entry = history.command(command::deltas(&[of_database_one.into(), of_no_database.into()]));
+    assert_eq!(apply_all(&replicas, &entry), [Outcome::Applied, Outcome::Missing]);
+
+    drop(execute(&replicas[0].store(2), 2, 1, 2, 7));
+    assert_eq!(commit_all(&mut history, &replicas, 0), [Outcome::Applied]);
+    for replica in &replicas {
+        assert!(replica.store(1).damage().is_some());
+        assert_eq!(replica.store(2).verify().unwrap().version, 1);
+    }
+}
+
 #[test]
 fn a_large_delta_goes_in_parts_that_are_the_whole() {
     let mut history = History::new();

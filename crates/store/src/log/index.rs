@@ -56,8 +56,10 @@ impl Index {
         if self.slots.is_empty() {
             self.first = index;
         }
-        debug_assert_eq!(index, self.first + self.slots.len() as u64);
-        // `u32` is enough: no real log reaches segment `u32::MAX` or has a segment of 4 GiB.
+        assert_eq!(index, self.first + self.slots.len() as u64, "log indexes are contiguous");
+
+        // `u32` is enough: no real log reaches segment `u32::MAX` or has a segment of 4 GiB. That
+        // is not asserted, because both numbers come from the disk at a start.
         let segment = u32::try_from(place.segment).unwrap_or(u32::MAX);
         let offset = u32::try_from(place.offset).unwrap_or(u32::MAX);
         self.slots.push_back(IndexEntry { segment, offset, bytes_before: self.bytes_end });

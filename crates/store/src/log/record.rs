@@ -164,8 +164,7 @@ pub(super) fn push(buf: &mut Vec<u8>, record: &Record<'_>, chain: u64) -> u64 {
         Record::Committed(id) => optional(KIND_COMMITTED, id),
     };
     let mut header = [0; RECORD_HEADER_BYTES];
-    // The log refuses payloads above PAYLOAD_BYTES_MAX, so this never saturates.
-    put_u32(&mut header, 4, u32::try_from(payload.len()).unwrap_or(u32::MAX));
+    put_u32(&mut header, 4, u32::try_from(payload.len()).expect("a payload has at most 1 GiB"));
     header[MAGIC_AT].copy_from_slice(&RECORD_MAGIC);
     header[28] = kind;
     header[29] = detail;

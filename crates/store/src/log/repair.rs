@@ -546,8 +546,8 @@ fn keep_aside(disk: &dyn Disk, segment: u64, bytes: &[u8]) -> io::Result<String>
             "removed an earlier copy of a damaged segment");
         disk.remove(&format!("{KEPT_DIR}/{name}"))?;
     }
-    let name = (0..).map(|n: u32| format!("{segment:016x}-{n:08}"));
-    let name = name.into_iter().find(|name| !names.contains(name)).unwrap_or_default();
+    let mut candidates = (0..).map(|n: u32| format!("{segment:016x}-{n:08}"));
+    let name = candidates.find(|name| !names.contains(name)).expect("the candidates never end");
     let path = format!("{KEPT_DIR}/{name}");
     quire_disk::replace(disk, &path, bytes)?;
     Ok(path)

@@ -28,7 +28,7 @@ use quire_disk::{Disk, Room};
 use super::checkpoint::fold::{Target, redo};
 use super::checkpoint::moves::{self, StoreMove};
 use super::checkpoint::record::{CheckpointRecord, read_record, settle_record, write_record};
-use super::error::PagesError;
+use super::error::{EndOnPanic, PagesError};
 use super::node_wide::NodeWide;
 use super::overlap::overlap;
 use super::position::{Applied, DatabaseDescription, Folded, Place, Point};
@@ -373,6 +373,7 @@ impl Catalog {
         &self,
         log_durable: &dyn Fn() -> io::Result<()>,
     ) -> Result<Applied, PagesError> {
+        let _guard = EndOnPanic(self.node_end());
         let _one_at_a_time = self.checkpointing.lock();
         self.finish_install()?;
         if self.claims.keeps_files() {

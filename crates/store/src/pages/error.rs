@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quire_base::{Fate, phrases};
+use quire_base::{Fate, NodeEnd, phrases};
 use quire_disk::OpenError;
 
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +53,18 @@ impl PagesError {
 impl OpenError for PagesError {
     fn lacks_descriptor(&self) -> bool {
         matches!(self, PagesError::Io(error) if error.lacks_descriptor())
+    }
+}
+
+/// Ends the node if the thread panics while this guard lives. For work whose caller would take a
+/// panic for an ordinary failure, and go on although an invariant is broken.
+pub struct EndOnPanic<'a>(pub &'a NodeEnd);
+
+impl Drop for EndOnPanic<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.0.fail("the page store panicked: this is a bug");
+        }
     }
 }
 

@@ -163,7 +163,7 @@ impl Overlay {
         if let Some(chain) = self.chains.get_mut(&page) {
             let kept = chain.partition_point(|(at, _)| *at <= version);
             // No mark is dropped: `version` is the applied version, and marks are never above it.
-            self.held.sub(Held::of(chain.get(kept..).unwrap_or_default()));
+            self.held.sub(Held::of(&chain[kept..]));
             chain.truncate(kept);
             if chain.is_empty() {
                 self.chains.remove(&page);

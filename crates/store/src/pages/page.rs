@@ -18,14 +18,13 @@ pub fn is_page_size(bytes: usize) -> bool {
 
 pub fn read_page_size(reader: &mut Reader<&[u8]>) -> Result<usize, Malformed> {
     let offset = reader.offset();
-    let bytes = usize::try_from(reader.u32()?).unwrap_or(0);
+    let bytes = reader.u32()? as usize;
     if is_page_size(bytes) { Ok(bytes) } else { Err(Malformed { offset, what: "a page size" }) }
 }
 
 /// Number of the page that holds SQLite's lock bytes, at 1 GiB. SQLite stores no data in this page.
 pub fn lock_byte_page(page_size: usize) -> PageNo {
-    // Page sizes are 512 to 65,536, so the quotient always fits into `u32`.
-    u32::try_from(0x4000_0000 / page_size.max(512)).unwrap_or(0) + 1
+    (0x4000_0000 / page_size) as PageNo + 1
 }
 
 /// Returns the 128-bit hash of a page's content, seeded by the page number.

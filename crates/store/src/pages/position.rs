@@ -2,7 +2,9 @@
 //! database ([`Point`]) and the place in the log of the delta that made that version ([`Place`]).
 //! `docs/format.md` describes the bytes.
 
-use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use bytes::BufMut as _;
+
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
 
 use crate::log::LogId;
@@ -95,10 +97,19 @@ impl DatabaseDescription {
     }
 }
 
-/// Appends a database's name, with its length.
+/// Appends a length, a count or a page size as a `u32`.
+pub fn put_len(out: &mut Vec<u8>, len: usize) {
+    out.put_u32_le(u32::try_from(len).expect("a length, count or page size fits into 32 bits"));
+}
+
+/// Appends `bytes` with their length.
+pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_len(out, bytes.len());
+    out.extend_from_slice(bytes);
+}
+
 pub fn put_name(out: &mut Vec<u8>, name: &DatabaseName) {
-    // This cannot fail: a name is short, so its length fits into a `u32`.
-    let _ = put_bytes_u32(out, name.as_str().as_bytes());
+    put_bytes(out, name.as_str().as_bytes());
 }
 
 /// Reads the output of [`put_name`].

@@ -188,6 +188,12 @@ impl State {
         true
     }
 
+    /// Returns the oldest pending version that Raft does not have completely.
+    fn next_unproposed(&mut self) -> Option<&mut PendingVersion> {
+        let proposed = self.pending.len().checked_sub(self.unproposed);
+        self.pending.get_mut(proposed.expect("each unproposed version is pending"))
+    }
+
     fn wait(&mut self, version: u64) -> Waiting {
         let (sender, receiver) = oneshot::channel();
         self.waiter_count += 1;
@@ -197,7 +203,8 @@ impl State {
 
     /// Moves applied to the oldest pending version.
     pub(super) fn advance(&mut self, place: Place) {
-        let Some(pending) = self.pending.pop_front() else { return };
+        let pending = self.pending.pop_front().expect("the caller has found a pending version");
+        assert_eq!(pending.point.version, self.applied.version + 1, "pending versions have no gap");
         self.pending_bytes -= pending.encoded.bytes();
         self.unproposed = self.unproposed.min(self.pending.len());
         self.digests.push(&self.applied);
@@ -208,9 +215,10 @@ impl State {
     /// Removes and returns the waiters for applied versions. The caller must release the state's
     /// lock before it notifies the waiters.
     pub(super) fn take_resolved(&mut self) -> Waiters {
-        // Each move of applied ends here, so this is the place to check the order of the versions.
-        debug_assert!(self.base.version <= self.applied.version || planted(Bug::FoldOfHead));
-        debug_assert!(self.applied.version <= self.head.version);
+        // Each move of applied ends here, so the order of the versions is checked here.
+        let is_base_applied = self.base.version <= self.applied.version;
+        assert!(is_base_applied || planted(Bug::FoldOfHead), "base <= applied");
+        assert!(self.applied.version <= self.head.version, "applied <= head");
 
         let later = self.waiters.split_off(&(self.applied.version + 1, 0));
         std::mem::replace(&mut self.waiters, later)
@@ -614,8 +622,7 @@ impl Store {
             return None;
         }
         let mut state = self.state.lock();
-        let at = state.pending.len().checked_sub(state.unproposed)?;
-        let pending = state.pending.get_mut(at)?;
+        let pending = state.next_unproposed()?;
         pending.proposed = true;
         let (bytes, part, done) = match &pending.encoded {
             Encoded::Whole(bytes) => (bytes.clone(), None, true),
@@ -640,10 +647,8 @@ impl Store {
 
     /// True when [`Store::take_outgoing`] would return a part.
     pub fn next_is_part(&self) -> bool {
-        let state = self.state.lock();
-        let at = state.pending.len().checked_sub(state.unproposed);
-        let next = at.and_then(|at| state.pending.get(at));
-        next.is_some_and(|pending| matches!(pending.encoded, Encoded::Parts(_)))
+        let mut state = self.state.lock();
+        state.next_unproposed().is_some_and(|pending| matches!(pending.encoded, Encoded::Parts(_)))
     }
 
     /// Waits until `version`, seen in `epoch`, is applied or dropped.

@@ -28,7 +28,7 @@ use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
 use super::moves::remove;
 use crate::pages::base_file::{BaseFile, BaseRead};
 use crate::pages::page::{Image, PageNo, page_hash};
-use crate::pages::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point};
+use crate::pages::position::{DatabaseDescription, FOLDED_BYTES, Folded, Point, put_len};
 use crate::pages::{PagesError, Store};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIRECK1";
@@ -116,6 +116,9 @@ impl Store {
             // An idle database needs no work, and a damaged one stays at its version.
             return Ok(base_before.version);
         }
+
+        let is_applied = point.version <= self.applied().version;
+        assert!(is_applied || planted(Bug::FoldOfHead), "a checkpoint writes no pending page");
         let mut pages = self.overlay.read().newest_up_to(point.version);
         pages.retain(|(page, _)| *page <= point.page_count);
         // The base stays open and locked until all pages are copied.
@@ -285,8 +288,8 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
     out.extend_from_slice(MAGIC);
     out.extend_from_slice(&id.to_le_bytes());
     folded.encode(&mut out);
-    out.extend_from_slice(&u32::try_from(page_size).unwrap_or(0).to_le_bytes());
-    out.extend_from_slice(&u32::try_from(count).unwrap_or(u32::MAX).to_le_bytes());
+    put_len(&mut out, page_size);
+    put_len(&mut out, count);
     out
 }
 
@@ -372,7 +375,7 @@ impl<'a> CheckpointFile<'a> {
         let mut head = [0; PAGE_HEADER_BYTES];
         read_exact_at(self.file, &mut head, self.place(before))?;
         let mut reader = Reader::new(&head);
-        Ok((reader.u32().unwrap_or(0), reader.u128().unwrap_or(0)))
+        Ok((reader.u32()?, reader.u128()?))
     }
 
     /// True when the hashes in this file, with the base's hashes of all other pages, give the

@@ -11,14 +11,15 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk};
 
 use crate::log::LogId;
 use crate::pages::error::PagesError;
 use crate::pages::page::read_page_size;
-use crate::pages::position::{Applied, DatabaseDescription, Folded, put_name, read_name};
+use crate::pages::position::{Applied, DatabaseDescription, Folded};
+use crate::pages::position::{put_bytes, put_len, put_name, read_name};
 
 const MAGIC_1: &[u8; 8] = b"QUIRECP1";
 pub(crate) const MAGIC: &[u8; 8] = b"QUIRECP2";
@@ -104,14 +105,12 @@ pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
         }
         None => out.extend_from_slice(&[0; 17]),
     }
-    // All lengths and counts here fit into `u32`.
-    let _ = put_bytes_u32(&mut out, &record.applied.membership);
-    let count = u32::try_from(record.databases.len()).unwrap_or(u32::MAX);
-    out.extend_from_slice(&count.to_le_bytes());
+    put_bytes(&mut out, &record.applied.membership);
+    put_len(&mut out, record.databases.len());
     for entry in &record.databases {
         out.extend_from_slice(&entry.id.to_le_bytes());
         put_name(&mut out, &entry.name);
-        out.extend_from_slice(&u32::try_from(entry.page_size).unwrap_or(0).to_le_bytes());
+        put_len(&mut out, entry.page_size);
         entry.folded.encode(&mut out);
     }
     if let Some(last_change) = record.last_change {
@@ -123,15 +122,14 @@ pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
 }
 
 fn encode_changes(record: &CheckpointRecord, last_change: LogId, out: &mut Vec<u8>) {
-    let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
     out.extend_from_slice(&last_change.term.to_le_bytes());
     out.extend_from_slice(&last_change.index.to_le_bytes());
-    out.extend_from_slice(&count(record.stems.len()));
+    put_len(out, record.stems.len());
     for (id, stem) in &record.stems {
         out.extend_from_slice(&id.to_le_bytes());
         put_name(out, stem);
     }
-    out.extend_from_slice(&count(record.moves.len()));
+    put_len(out, record.moves.len());
     for Move { from, to } in &record.moves {
         put_name(out, from);
         out.push(u8::from(to.is_some()));

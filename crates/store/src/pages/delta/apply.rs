@@ -216,7 +216,8 @@ impl Store {
             Gathered::Own(parts) => {
                 let header = self.decode_header(parts.header())?;
                 let advanced = self.advance_own(header.id, header.digest_after, place);
-                debug_assert!(advanced, "the delta is not pending any more");
+                // `gather` has just found the delta pending, and only this thread rewinds.
+                assert!(advanced, "a delta that was not patched is the oldest pending one");
             }
         }
         Ok(ApplyOutcome::Applied)

@@ -49,8 +49,7 @@ pub struct Parts {
 
 impl Parts {
     pub fn count(&self) -> u32 {
-        // The count fits into `u32`: no disk could hold a delta with more parts.
-        u32::try_from(self.ends.len()).unwrap_or(u32::MAX)
+        u32::try_from(self.ends.len()).expect("a delta has no more parts than pages")
     }
 
     /// Returns the encoded header, which is the beginning of the first part.

@@ -19,7 +19,7 @@ use crate::pages::page::{Body, Image, PageNo, page_hash};
 use crate::pages::spill::{HeapPage, Spill};
 use crate::pages::store::PublishPermit;
 use crate::pages::store::snapshot::{Snapshot, StillValid};
-use crate::pages::{PagesError, Point, Store};
+use crate::pages::{EndOnPanic, PagesError, Point, Store};
 
 /// Free space is checked each time a transaction has grown by this many bytes.
 const ROOM_LOOK_BYTES: u64 = 1 << 20;
@@ -122,6 +122,7 @@ impl Store {
         snapshot: &Snapshot,
         write: &Freeze,
     ) -> Result<Option<Frozen>, PagesError> {
+        let _guard = EndOnPanic(self.node_end());
         self.check_damage()?;
         let before = snapshot.point();
         let stands: StillValid<'_> = &|| snapshot.check();

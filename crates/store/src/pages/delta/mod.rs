@@ -15,6 +15,7 @@ use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DeltaId};
 
 use super::page::PageNo;
+use super::position::put_bytes;
 
 /// Smallest number of equal bytes between two runs. Closer runs are joined, which saves a header.
 const GAP_BYTES_MIN: usize = 8;
@@ -137,15 +138,13 @@ impl<'a> ChangedPage<'a> {
 pub fn encode_whole(number: PageNo, content: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(&number.to_le_bytes());
     out.push(KIND_WHOLE);
-    // A page is at most 65,536 bytes.
-    out.extend_from_slice(&u32::try_from(content.len()).unwrap_or(0).to_le_bytes());
-    out.extend_from_slice(content);
+    put_bytes(out, content);
 }
 
 /// Appends the runs of bytes in which `new` differs from `old`, or the whole page if the runs
 /// would fill a page. `old` and `new` are each one page long. Returns false if nothing differs.
 pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
-    debug_assert_eq!(old.len(), new.len());
+    assert_eq!(old.len(), new.len(), "both images have the size of a page");
     let start = out.len();
     out.extend_from_slice(&number.to_le_bytes());
     out.push(KIND_RUNS);

@@ -39,8 +39,7 @@ impl Store {
 
     /// Ends the database after a log entry has removed it from the catalog.
     pub(in crate::pages) fn note_removed(&self, removal: Removal) {
-        let first = self.removal.set(removal);
-        debug_assert!(first.is_ok());
+        self.removal.set(removal).expect("a store leaves the catalog only once");
         if removal == Removal::Dropped {
             self.names_lost.fetch_add(1, Ordering::AcqRel);
         }

@@ -270,7 +270,7 @@ impl Snapshot {
     /// Reads `count` whole pages, from `first` on.
     pub fn read_pages(&self, first: PageNo, count: u32) -> Result<Vec<u8>, PagesError> {
         let page_size = self.store.page_size;
-        let mut out = vec![0; page_size.saturating_mul(count.try_into().unwrap_or(0))];
+        let mut out = vec![0; page_size.saturating_mul(count as usize)];
         for (page, into) in (first..).zip(out.chunks_exact_mut(page_size)) {
             if !self.read(page, 0, into)? {
                 return Err(PagesError::Refused("the page is beyond the end of the database"));

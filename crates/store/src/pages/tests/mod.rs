@@ -230,6 +230,16 @@ fn without(leader: &Member, names: &[&str]) -> View {
     leader.catalog.view(None).unwrap()
 }
 
+/// The node runs a checkpoint on a pool that survives a panic, and would try again.
+#[test]
+fn a_panic_in_a_checkpoint_ends_the_node() {
+    let catalog = &script().0.leader.catalog;
+    let checkpoint = || catalog.checkpoint_after_log_sync(&|| panic!("a broken invariant"));
+    assert!(!catalog.node_end().has_ended());
+    assert!(std::panic::catch_unwind(std::panic::AssertUnwindSafe(checkpoint)).is_err());
+    assert!(catalog.node_end().has_ended());
+}
+
 #[test]
 fn a_late_follower_becomes_what_the_leader_was() {
     let (script, known) = script();

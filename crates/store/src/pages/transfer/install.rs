@@ -28,7 +28,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::log::LogId;
-use quire_base::codec::{Malformed, Reader, put_bytes_u32};
+use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk, with_descriptor};
 
@@ -39,7 +39,8 @@ use crate::pages::checkpoint::moves::{StoreMove, remove, stems_on};
 use crate::pages::checkpoint::record::{
     CheckpointRecord, Move, decode_record, encode_record, write_record,
 };
-use crate::pages::{Catalog, DatabaseDescription, PagesError, Store, put_name, read_name};
+use crate::pages::position::{put_bytes, put_len, put_name, read_name};
+use crate::pages::{Catalog, DatabaseDescription, EndOnPanic, PagesError, Store};
 
 pub(crate) const MAGIC: &[u8; 8] = b"QUIREIN1";
 
@@ -97,17 +98,15 @@ impl Plan {
     fn encode(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         out.push(u8::from(self.whole));
-        // All lengths and counts here fit into `u32`, so the conversions cannot fail.
-        let count = |len: usize| u32::try_from(len).unwrap_or(u32::MAX).to_le_bytes();
-        out.extend_from_slice(&count(self.moved.len()));
+        put_len(&mut out, self.moved.len());
         for id in &self.moved {
             out.extend_from_slice(&id.to_le_bytes());
         }
-        out.extend_from_slice(&count(self.dropped.len()));
+        put_len(&mut out, self.dropped.len());
         for name in &self.dropped {
             put_name(&mut out, name);
         }
-        let _ = put_bytes_u32(&mut out, &encode_record(&self.record));
+        put_bytes(&mut out, &encode_record(&self.record));
         let crc = crc32c::crc32c(&out);
         out.extend_from_slice(&crc.to_le_bytes());
         out
@@ -184,6 +183,7 @@ impl Catalog {
         ready: Ready,
         covered: impl FnOnce(LogId) -> io::Result<()>,
     ) -> Result<Vec<Arc<Store>>, PagesError> {
+        let _guard = EndOnPanic(self.node_end());
         let _no_checkpoint = self.checkpointing.lock();
         self.finish_install()?;
         ready.kept.check_files()?;
