@@ -8,9 +8,9 @@
 //!    for no pre-vote, and grants one only to the node that it waits for.
 //! 2. The wait ends when a leader is heard, when this node's own campaign has failed, or after a
 //!    time that doubles with each term without a leader.
-//! 3. A node that grants a pre-vote to a lower id *yields*: it lets that node campaign first. So two
-//!    that begin together do not split the votes. It yields only once for each term, because the
-//!    other node may be unable to win.
+//! 3. A node that grants a pre-vote to a lower id *yields*: it lets that node campaign first. So
+//!    two that begin together do not split the votes. It yields only once for each term, because
+//!    the other node may be unable to win.
 //!
 //! *Invariant*: these rules hold back only pre-votes, and only for a bounded time after the last
 //! sync. Neither the safety of Raft nor a lease depends on them.
@@ -24,8 +24,8 @@ use super::config::RaftTimeouts;
 use quire_base::NodeId;
 use quire_store::log::Vote;
 
-/// Length of the first wait, in leases. A round trip is shorter than a lease, and a new leader needs
-/// four of them to get the vote, connect with TLS, and be heard.
+/// Length of the first wait, in leases. A round trip is shorter than a lease, and a new leader
+/// needs four of them to get the vote, connect with TLS, and be heard.
 const FIRST_WAIT_LEASES: u32 = 4;
 const DOUBLINGS_MAX: u32 = 2;
 
@@ -117,7 +117,8 @@ impl Campaigns {
             if vote.committed { 0 } else { state.leaderless_terms.saturating_add(1) };
     }
 
-    /// Notes that the leader with this vote hands over. The successor's request may have come first.
+    /// Records that the leader with this vote hands over. The next leader's request may have come
+    /// first.
     pub(crate) fn note_handover(&self, leader: Vote) {
         let mut state = self.state.lock();
         let term = leader.term + 1;
@@ -127,15 +128,15 @@ impl Campaigns {
         }
     }
 
-    /// Notes that this node asks a peer for a vote in `term`, or to become the leader of `term`.
+    /// Counts a request to a peer: for its vote in `term`, or that it become the leader of `term`.
     pub(crate) fn note_asking(&self, term: u64) {
         if let Some(wait) = self.state.lock().wait_in(term).filter(|wait| wait.node == self.node) {
             wait.open_requests += 1;
         }
     }
 
-    /// Notes the end of such a request. One denial shows a rival or a living leader, so it ends the
-    /// wait without the other answers, which a frozen member would never send.
+    /// Counts the end of such a request. One denial shows another candidate or a living leader, so
+    /// it ends the wait without the other answers, which a frozen member would never send.
     pub(crate) fn note_answer(&self, term: u64, is_denied: bool) {
         let mut state = self.state.lock();
         // A victory has begun a new wait, which has no requests.
@@ -146,7 +147,7 @@ impl Campaigns {
         }
     }
 
-    /// Notes that an append of the leader of `term` has arrived.
+    /// Records that an append of the leader of `term` has arrived.
     pub(crate) fn note_leader(&self, term: u64) {
         let mut state = self.state.lock();
         // While a vote is being stored, the leader gets no answer, and so sends no next heartbeat.

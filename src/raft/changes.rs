@@ -378,8 +378,8 @@ impl Core {
     /// Appends a change and waits until it is committed.
     async fn change(&self, change: Change, retain: bool) -> Changed {
         let term = self.leading()?;
-        // Until a new leader has committed an entry of its own term, a change that an earlier leader
-        // began may still replace its log.
+        // Until a new leader has committed an entry of its own term, a change that an earlier
+        // leader began may still replace its log.
         if self.progress().1.is_none_or(|applied| applied.term != term) {
             return Err(ChangeFailure::InProgress);
         }

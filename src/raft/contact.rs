@@ -1,7 +1,7 @@
 //! What a node concludes from the time since it has heard its quorum, or its leader.
 //!
-//! After a short time, the leader's lease has *lapsed*. openraft then appends nothing until the next
-//! answer. That is no fault: a lease runs from the sending of a heartbeat, so between distant
+//! After a short time, the leader's lease has *lapsed*. openraft then appends nothing until the
+//! next answer. That is no fault: a lease runs from the sending of a heartbeat, so between distant
 //! members it lapses before each answer.
 //!
 //! After about two seconds, the node is *cut off*, and names no leader.
@@ -38,7 +38,8 @@ fn has_other_voters(metrics: &Metrics) -> bool {
     metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id)
 }
 
-/// Returns the longest silence of a healthy quorum. It lasts two round trips.
+/// Returns the longest time that a healthy quorum leaves the leader without an answer: two round
+/// trips.
 pub(super) fn silence_max(config: &openraft::Config) -> Duration {
     limits::QUORUM_WAIT_MAX.max(2 * Duration::from_millis(config.election_timeout_max))
 }
@@ -74,13 +75,14 @@ impl Core {
         quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > self.lease() / 2)
     }
 
-    /// True if this leader's quorum has been silent for over two round trips. It may be cut off soon.
+    /// True if this leader's quorum has not answered for over two round trips. It may be cut off
+    /// soon.
     pub(crate) fn is_quorum_late(&self) -> bool {
         quorum_silence(&self.metrics.borrow_watched()).is_some_and(|age| age > 2 * self.lease())
     }
 
-    /// Waits until a quorum has renewed the lapsed lease. Returns false if that takes too long, or if
-    /// this node does not lead in `term`.
+    /// Waits until a quorum has renewed the lapsed lease. Returns false if that takes too long, or
+    /// if this node does not lead in `term`.
     pub(super) async fn wait_for_lease(&self, term: u64) -> bool {
         let silence_max = silence_max(self.raft.config());
         let renewed = async {

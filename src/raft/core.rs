@@ -133,7 +133,7 @@ struct CampaignBlocks {
     /// Length that the applied part of the log must reach before this node may campaign. `None`
     /// after this node has caught up.
     lacks: Option<u64>,
-    /// Set while the log may be older than what this node has promised ([`super::trust`]).
+    /// Set while the log may be older than what this node has acknowledged ([`super::trust`]).
     is_unsure: bool,
 }
 
@@ -166,9 +166,10 @@ impl Core {
     /// Queues a command for the log if this node leads in `term`. Returns once the command is
     /// queued, so commands are appended in the order of the calls.
     ///
-    /// openraft refuses appends while the lease has lapsed. A refused command would be lost, together
-    /// with all transactions executed on top of it. So near the end of the lease, this call waits for
-    /// openraft's decision, and repeats a refused command when a quorum has renewed the lease.
+    /// openraft refuses appends while the lease has lapsed. A refused command would be lost,
+    /// together with all transactions executed on top of it. So near the end of the lease, this
+    /// call waits for openraft's decision, and repeats a refused command when a quorum has renewed
+    /// the lease.
     pub async fn write(&self, command: Command, term: u64) -> Result<Written, WriteFailure> {
         if !self.lease_may_lapse() {
             return self.submit(command, term).await;
@@ -383,7 +384,7 @@ impl Core {
         let _ = self.raft.trigger().purge_log(index).await;
     }
 
-    /// Other voters, the best successor first. Voters that answered recently come before the
+    /// Other voters, the best next leader first. Voters that answered recently come before the
     /// others. Within each group, a voter with more of the log comes first. Empty if this node does
     /// not lead.
     pub fn successors(&self) -> Vec<NodeId> {

@@ -1,8 +1,9 @@
 //! Finds a member that holds committed entries which the leader lacks.
 //!
-//! Raft rules that out, unless voters have forgotten their promises. It would then overwrite the
-//! member's entries, or ignore them. So a member sends a [`Claim`] when it admits a leader, and
-//! the leader sends nothing to a member that it contradicts.
+//! Raft rules that out, unless voters have forgotten votes or acknowledgements. It would then
+//! overwrite the member's entries, or ignore them. So a member sends a summary of its committed
+//! entries ([`Claim`]) when it admits a leader, and the leader sends nothing to a member that it
+//! contradicts.
 //!
 //! The log alone cannot decide that, because it is purged. So each member keeps a [`Span`] for each
 //! term. Log ids alone cannot decide it either, because forgetful voters can elect a second leader
@@ -244,7 +245,7 @@ impl History {
         out
     }
 
-    /// On the leader: returns true if the claim of `member` contradicts this log, and notes the
+    /// On the leader: returns true if the claim of `member` contradicts this log, and records the
     /// member as a suspect.
     pub(crate) async fn is_contradicted(&self, member: NodeId, claim: Bytes) -> bool {
         let (state, Ok(claim)) = (self.log.state(), Claim::decode(claim)) else { return false };

@@ -26,10 +26,9 @@ use quire_base::codec::Reader;
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, Executor, MemberInfo, Worker, limits};
 use quire_store::log::{self, Log, LogId};
-use quire_store::pages::Applied as AppliedState;
 use quire_store::pages::{
-    ApplyOutcome, Catalog, Change, Changed, DeltaHeader, EndOnPanic, PagesError, Part, Place,
-    Ready, Store,
+    Applied, ApplyOutcome, Catalog, Change, Changed, DeltaHeader, EndOnPanic, PagesError, Part,
+    Place, Ready, Store,
 };
 
 use super::codec::command::{Decoded, STAMP, decode};
@@ -39,8 +38,8 @@ use super::snapshot::holds::PurgeHolds;
 use super::snapshot::view::ViewSource;
 use super::snapshot::{ReadySnapshot, SnapshotHandle};
 use super::types::{
-    Applied, Outcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig,
-    log_id, raft_log_id,
+    EntryOutcomes, Outcome, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StoredMembership,
+    TypeConfig, log_id, raft_log_id,
 };
 
 /// Most entries that go to the apply worker at a time.
@@ -94,7 +93,7 @@ impl Machine {
     /// it gives openraft a network error, and openraft asks again.
     fn current_snapshot(&self) -> io::Result<Option<Snapshot>> {
         let recorded = self.catalog.recorded();
-        let record = |state: &AppliedState| {
+        let record = |state: &Applied| {
             let meta = meta_of(state)?;
             Ok(state.last.map(|_| Snapshot { meta, snapshot: SnapshotHandle::Record }))
         };
@@ -179,7 +178,7 @@ impl Machine {
 
     /// Applies an entry of small deltas that this node made itself, if that needs no waiting.
     /// Otherwise changes nothing and returns `None`.
-    fn apply_at_once(&self, entry: &RaftEntry) -> Option<Applied> {
+    fn apply_at_once(&self, entry: &RaftEntry) -> Option<EntryOutcomes> {
         let _guard = EndOnPanic(self.catalog.node_end());
         let EntryPayload::Normal(command) = &entry.payload else { return None };
         let id = log_id(&entry.log_id());
@@ -191,7 +190,7 @@ impl Machine {
             Decoded::Deltas(deltas) => deltas,
             Decoded::Discard { database: STAMP, .. } => {
                 applied.last = Some(id);
-                return Some(Applied { outcomes: vec![Outcome::Applied] });
+                return Some(EntryOutcomes { outcomes: vec![Outcome::Applied] });
             }
             _ => return None,
         };
@@ -204,7 +203,7 @@ impl Machine {
             return None;
         }
         applied.last = Some(id);
-        Some(Applied { outcomes: vec![Outcome::Applied; headers.len()] })
+        Some(EntryOutcomes { outcomes: vec![Outcome::Applied; headers.len()] })
     }
 
     /// Applies the entries in order and reports each result. Blocks.
@@ -225,7 +224,7 @@ impl Machine {
     }
 
     /// Applies one entry. Blocks.
-    pub(super) fn apply_entry(&self, entry: &RaftEntry) -> io::Result<Applied> {
+    pub(super) fn apply_entry(&self, entry: &RaftEntry) -> io::Result<EntryOutcomes> {
         let id = log_id(&entry.log_id());
         let mut applied = self.catalog.applied();
         self.end_other_terms(&applied, id);
@@ -240,12 +239,12 @@ impl Machine {
             }
         };
         applied.last = Some(id);
-        Ok(Applied { outcomes })
+        Ok(EntryOutcomes { outcomes })
     }
 
     /// Rewinds all databases at the first entry of a new term. Also discards each large delta of an
     /// older term that still waits for its last part.
-    fn end_other_terms(&self, applied: &AppliedState, id: LogId) {
+    fn end_other_terms(&self, applied: &Applied, id: LogId) {
         if applied.last.is_none_or(|last| last.term < id.term) {
             self.catalog.discard_stages_before(id.term);
             if planted(Bug::AppliedByVersion) {
@@ -261,7 +260,7 @@ impl Machine {
         &self,
         bytes: &[u8],
         entry: LogId,
-        before: &AppliedState,
+        before: &Applied,
     ) -> io::Result<Vec<Outcome>> {
         let index = entry.index;
         match decode(bytes).map_err(io::Error::other)? {
@@ -305,12 +304,7 @@ impl Machine {
         self.applied_to(&store, || store.apply(&store.decode_header(bytes)?, bytes, place))
     }
 
-    fn apply_part(
-        &self,
-        part: &Part<'_>,
-        place: Place,
-        before: &AppliedState,
-    ) -> io::Result<Outcome> {
+    fn apply_part(&self, part: &Part<'_>, place: Place, before: &Applied) -> io::Result<Outcome> {
         let Some(store) = self.catalog.by_id(part.database) else { return Ok(Outcome::Missing) };
         if place <= store.place() {
             return Ok(Outcome::Applied);
@@ -366,7 +360,7 @@ fn catch_up_command(
     store: &Arc<Store>,
     bytes: &[u8],
     index: u64,
-    before: &AppliedState,
+    before: &Applied,
 ) -> io::Result<()> {
     match decode(bytes).map_err(io::Error::other)? {
         Decoded::Deltas(deltas) => {
@@ -458,13 +452,13 @@ pub fn applied_members(catalog: &Catalog) -> Vec<MemberInfo> {
 }
 
 /// Applied state after the install of the snapshot `meta`.
-pub(super) fn applied_of(meta: &SnapshotMeta) -> AppliedState {
+pub(super) fn applied_of(meta: &SnapshotMeta) -> Applied {
     let mut membership = Vec::new();
     put_stored_membership(&mut membership, &meta.last_membership);
-    AppliedState { last: meta.last_log_id.as_ref().map(log_id), membership }
+    Applied { last: meta.last_log_id.as_ref().map(log_id), membership }
 }
 
-fn meta_of(state: &AppliedState) -> io::Result<SnapshotMeta> {
+fn meta_of(state: &Applied) -> io::Result<SnapshotMeta> {
     Ok(SnapshotMeta {
         last_log_id: state.last.map(raft_log_id),
         last_membership: stored_membership(&state.membership)?,

@@ -10,9 +10,9 @@
 //! | `config` | openraft's settings and its timing |
 //! | `campaigns` | lets a campaign finish before the next one begins |
 //! | `contact` | when a lease has lapsed, and when a node is cut off |
-//! | `quiet` | a leader without a quorum lets the others elect |
+//! | `quiet` | a leader without a quorum stops sending, so that the others can elect |
 //! | `lease` | keeps a restarted node out of elections until leases that it granted expire |
-//! | [`promises`] | promises of members, and silent members |
+//! | [`promises`] | what each voter has acknowledged; members that have forgotten some of it |
 //! | `trust` | rules for a node that may run on an older copy of its directory |
 //! | `divergence` | finds a member with committed entries that the leader lacks |
 //! | `log_store` | openraft's log storage over the log on disk |

@@ -1,19 +1,19 @@
-//! Promises of members, as other members remember them.
+//! High-water marks: the term and the log length that each voter has acknowledged, as the other
+//! members remember them.
 //!
-//! A member's acknowledgements and votes are promises, and its log stores them. A log loses
-//! promises if it is cut short, emptied, or replaced by an older copy. The node itself cannot
-//! always detect such a loss. So every member remembers the latest promise of each voter. The
-//! leader learns the promises from acknowledgements, and passes them on to the other members. When
-//! two nodes connect, each sends what it remembers of the other.
+//! Raft relies on a member's log to keep its votes and acknowledgements. A log loses them if it is
+//! cut short, emptied, or replaced by an older copy. The node itself cannot always detect such a
+//! loss. So every member remembers the high-water mark of each voter. The leader learns the marks
+//! from acknowledgements, and passes them on to the other members. When two nodes connect, each
+//! sends the mark that it remembers of the other.
 //!
-//! A member becomes *silent* when a peer remembers a later promise than the member's log holds. A
-//! silent member does not vote, campaign or acknowledge until the leader *removes its vote*, that
-//! is, makes it a non-voter. Once that change is committed, every majority that could elect a
-//! leader includes a member that knows of the change. So the forgotten promises do not matter any
-//! more.
+//! A member is *recovering* when a peer remembers a higher mark than the member's log holds. It
+//! does not vote, campaign or acknowledge until the leader *removes its vote*, that is, makes it a
+//! non-voter. Once that change is committed, every majority that could elect a leader includes a
+//! member that knows of the change. So what the member has forgotten does not matter any more.
 //!
-//! *Invariant*: a remembered promise was durable on its member when it was noted. So a restart
-//! alone never makes a member silent.
+//! *Invariant*: a remembered mark was durable on its member when it was recorded. So a restart
+//! alone never makes a member a recovering one.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -29,7 +29,7 @@ use quire_base::{MemberInfo, NodeId};
 use quire_store::log::{Log, LogState};
 
 /// Progress of a member. Within a term its log only grows, and its term never falls. So the greater
-/// of two promises is the later one.
+/// of two marks is the later one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
     /// Last term in which the member voted or acknowledged a leader.
@@ -56,7 +56,7 @@ impl Promise {
     }
 }
 
-/// Error: this node may have forgotten a promise.
+/// Error: this node is recovering: it may have forgotten a vote or an acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "node {0} may have forgotten votes or log entries, because its data directory is incomplete or \
@@ -76,7 +76,7 @@ pub struct TermTooHigh {
     own: u64,
 }
 
-/// Promises that this node remembers of the members, and the flag that this node is silent.
+/// Marks that this node remembers of the members, and the flag that this node is recovering.
 #[derive(Default)]
 pub struct Promises {
     log: OnceLock<Log>,
@@ -93,7 +93,7 @@ struct Remembered {
 }
 
 impl Promises {
-    /// Sets the log that holds the promises of this node.
+    /// Sets the log from which this node reads its own mark.
     pub fn keep(&self, log: Log) {
         // `set` fails only on a second call, which passes the same log.
         let _ = self.log.set(log);
@@ -113,7 +113,7 @@ impl Promises {
         self.remembered.lock().get(&member).copied().unwrap_or_default().promise
     }
 
-    /// Forgets the promise of a member, because its vote was removed.
+    /// Forgets the mark of a member, because its vote was removed.
     pub fn release(&self, member: NodeId) {
         self.remembered.lock().remove(&member);
     }
@@ -133,7 +133,7 @@ impl Promises {
         }
     }
 
-    /// Encodes the promises of the voters, for other members or a file. `own`: this node's id.
+    /// Encodes the marks of the voters, for other members or a file. `own`: this node's id.
     pub fn encode(&self, own: NodeId) -> Bytes {
         let mut out = BytesMut::new();
         for (id, known) in self.remembered.lock().iter().filter(|(_, known)| known.votes) {
@@ -144,9 +144,8 @@ impl Promises {
         out.freeze()
     }
 
-    /// Reads the output of [`Promises::encode`], and skips this node's own promise. This node reads
-    /// its own promise from its log. A peer sends what it remembers of that promise when the two
-    /// connect.
+    /// Reads the output of [`Promises::encode`], and skips this node's own mark. This node reads
+    /// that from its log. A peer sends what it remembers of that mark when the two connect.
     pub(crate) fn take_in(&self, own: NodeId, bytes: &[u8]) {
         let mut reader = Reader::new(bytes);
         while let Ok(member) = reader.u64()
@@ -160,7 +159,7 @@ impl Promises {
         }
     }
 
-    /// Returns this node's own promise, made from the last entry that is durable in its log.
+    /// Returns this node's own mark, made from the last entry that is durable in its log.
     fn own_durable(&self) -> Promise {
         let last = self.log.get().and_then(Log::durable_last);
         last.map_or(Promise::default(), |last| Promise { term: last.term, entries: last.index + 1 })
@@ -175,8 +174,8 @@ impl Promises {
         if is_too_high { Err(TermTooHigh { term, own }) } else { Ok(()) }
     }
 
-    /// Checks `remembered`, the promise that a peer remembers of this node. Makes this node silent
-    /// if `remembered` is later than the promise in its own log. Fails while this node is silent.
+    /// Checks `remembered`, the mark that a peer remembers of this node. This node begins
+    /// recovering if its own log is below that mark. Fails while this node is recovering.
     pub fn hear(&self, own: NodeId, remembered: Promise) -> Result<(), Silent> {
         let kept = self.log.get().map(|log| Promise::of(&log.state()));
         if let Some(kept) = kept.filter(|kept| remembered > *kept)
@@ -195,7 +194,7 @@ impl Promises {
         self.check(own)
     }
 
-    /// Fails while this node is silent.
+    /// Fails while this node is recovering.
     pub fn check(&self, own: NodeId) -> Result<(), Silent> {
         if self.is_silent() { Err(Silent(own)) } else { Ok(()) }
     }
@@ -209,8 +208,8 @@ impl Promises {
         self.fell_silent.notify_waiters();
     }
 
-    /// Ends the silence, after the vote of this node was removed. No earlier promise matters
-    /// any more, so the node is sure too.
+    /// Ends the recovering, after the vote of this node was removed. No earlier vote or
+    /// acknowledgement matters any more, so a copied directory needs no verification either.
     pub(crate) fn end_silence(&self) {
         self.trust.set(Certainty::Sure, None);
         self.is_silent.store(false, Ordering::Release);

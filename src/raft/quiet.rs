@@ -5,7 +5,8 @@
 //! off goes *quiet* for a whole election: it sends no append, heartbeat or snapshot. Then it sends
 //! again, because it may have the only complete log.
 //!
-//! *Invariant*: any answer of a quorum, however late, ends a quiet time and puts off the next one.
+//! *Invariant*: any answer of a quorum, however late, ends a quiet period and puts off the next
+//! one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use super::contact::QuorumContact;
 use super::core::Core;
 use super::types::{RaftVote, log_vote};
 
-/// Length of a quiet time. The followers' leases and timeouts take two leases, and the rest allows
-/// for a candidate that yields to another one ([`super::campaigns`]).
+/// Length of a quiet period. The followers' leases and timeouts take two leases, and the rest
+/// allows for a candidate that yields to another one ([`super::campaigns`]).
 const QUIET_LEASES: u32 = 8;
 
 /// The term in which this node is a quiet leader, if any. Clones share it.

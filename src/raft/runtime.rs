@@ -1,4 +1,5 @@
-//! Runtime of openraft: tokio's, with random numbers that can be seeded and a cheaper watch channel.
+//! Runtime of openraft: tokio's, with random numbers that can be seeded and a cheaper watch
+//! channel.
 //!
 //! openraft gets the random numbers for its election timeouts from a static function. That function
 //! cannot know which node calls it, so the seed is per thread. One seed is enough for a simulation,

@@ -1,11 +1,12 @@
 //! Rules for a node that cannot know that its data directory is current, such as a copy.
 //!
-//! Such a node is *unsure*. It may have forgotten votes and acknowledgements, and the members that
-//! it can reach may not remember them either ([`super::promises`]). So it neither votes nor
-//! acknowledges until all voters have told it their [`Progress`]. Their answers give a [`Floor`]:
-//! the node cannot have promised more than that. From then on the node acts as if it had.
+//! Such a node is an *unverified copy*. It may have forgotten votes and acknowledgements, and the
+//! members that it can reach may not remember them either ([`super::promises`]). So it neither
+//! votes nor acknowledges until all voters have told it their [`Progress`]. Their answers give a
+//! [`Floor`]: the node cannot have voted in a later term, or acknowledged a later entry. From then
+//! on the node acts as if it had gone that far.
 //!
-//! `tests/forgotten.rs` checks these rules in a model, and that each of them is needed.
+//! `tests/forgotten/unverified.rs` checks these rules in a model, and that each of them is needed.
 //!
 //! *Invariant*: the floor is in memory only. So the directory must count as a copy until its own
 //! log has reached the floor.
@@ -54,7 +55,8 @@ impl Progress {
     }
 }
 
-/// Upper bound of all that a node may have promised before its directory was replaced.
+/// Upper bound of all that a node may have voted for or acknowledged before its directory was
+/// replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Floor {
     /// The node gives no vote up to this term, and follows no leader of an earlier term.
@@ -93,22 +95,27 @@ impl Floor {
 pub(crate) enum Certainty {
     #[default]
     Sure,
+    /// Not all voters have answered yet.
     Unsure,
+    /// The node takes part in Raft, but only above this floor.
     Above(Floor),
 }
 
-/// Error: the request may contradict a promise that this node has forgotten.
+/// Error: the request may contradict a vote or an acknowledgement that this node has forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the data directory of this node may be an older copy")]
 pub(crate) struct Unsure;
 
 #[derive(Default)]
 pub(crate) struct Trust {
-    /// True unless the node is sure. Each append reads this flag instead of taking the lock.
+    /// True unless the directory is verified. Each append reads this flag instead of taking the
+    /// lock.
     is_limited: AtomicBool,
     /// The certainty, and what the node waits for.
     state: Mutex<(Certainty, Option<String>)>,
-    /// True from a start on a copy until the node is *settled*: see `crate::node::descent`.
+    /// True from a start on a copy until the node is *settled*: another voter has shown that the
+    /// cluster does not run on copies only, or the cluster has recorded that it does. See
+    /// `node/ancestry.rs`.
     is_unsettled: watch::Sender<bool>,
 }
 
@@ -132,7 +139,7 @@ impl Trust {
         self.is_limited.store(certainty != Certainty::Sure, Ordering::Release);
     }
 
-    /// Like [`Trust::set`], but a node that is sure stays so.
+    /// Like [`Trust::set`], but a verified node stays so.
     pub(crate) fn advance(&self, certainty: Certainty, waits_for: Option<String>) {
         let mut state = self.state.lock();
         if state.0 != Certainty::Sure {
@@ -162,8 +169,8 @@ impl Trust {
         }
     }
 
-    /// Fails unless this node may send or answer `request`. A pre-vote passes in any term: it
-    /// promises nothing, and its answer tells a candidate of a higher term.
+    /// Fails unless this node may send or answer `request`. A pre-vote passes in any term: it binds
+    /// nobody, and its answer tells a candidate of a higher term.
     pub(crate) fn check_election(&self, request: &PeerRequest) -> Result<(), Unsure> {
         let floor = match self.certainty() {
             Certainty::Sure => return Ok(()),

@@ -58,7 +58,7 @@ pub enum Outcome {
 
 /// Result of applying one entry: the outcomes of its command, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
+pub struct EntryOutcomes {
     /// Empty for an entry without a command.
     pub outcomes: Vec<Outcome>,
 }
@@ -80,7 +80,7 @@ impl Peer {
 openraft::declare_raft_types!(
     pub TypeConfig:
         D = Command,
-        R = Applied,
+        R = EntryOutcomes,
         NodeId = u64,
         Node = Peer,
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, u64>,

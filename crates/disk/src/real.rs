@@ -8,8 +8,8 @@
 //! locks of other programs that use SQLite. Unlike POSIX locks, they are not released when this
 //! process closes another descriptor of the same file.
 //!
-//! The setting `limits.disk_budget` limits the bytes in the directory and in temporary files. A call
-//! that would exceed the budget fails with `StorageFull`, as on a full disk.
+//! The setting `limits.disk_budget` limits the bytes in the directory and in temporary files. A
+//! call that would exceed the budget fails with `StorageFull`, as on a full disk.
 //!
 //! *Invariant*: no path leaves the root (`..` and absolute paths are refused).
 

@@ -338,7 +338,8 @@ pub enum Admission {
         promise: Promise,
         /// Lease that the answering node grants a leader, in milliseconds; 0 if not known.
         lease_ms: u32,
-        /// For a leader: what the log holds (`divergence.rs`). Otherwise empty.
+        /// If a leader connects: a summary of the answering node's committed entries
+        /// (`divergence.rs`). Otherwise empty.
         claim: Bytes,
     },
     Refused(Rejection),

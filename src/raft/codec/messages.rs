@@ -194,11 +194,11 @@ pub enum Question {
     Stop = 50,
     /// Reports whether the sender has SQLite's preupdate hook. The answer is the receiver's report.
     Build = 56,
-    /// The leader waives its lease, or takes that back.
+    /// The leader allows a follower to end its lease early, for a fast failover, or revokes that.
     Waiver = 57,
     /// Asks for the last log index that the receiver's checkpoint covers.
     Checkpoint = 58,
-    /// Asks for the first log index that an archive may lack, and for the concern about archives.
+    /// Asks for the first log index that an archive may lack, and for the alarm about archives.
     Archive = 59,
     /// Reports the state of the sender's disk. The receiver tests its own, and answers the same.
     Disk = 62,

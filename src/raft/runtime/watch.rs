@@ -3,7 +3,8 @@
 //! tokio's channel spreads its waiters over eight locks, and each send takes all of them. That pays
 //! for many threads. These channels have a few waiters, nearly all on the consensus thread.
 //!
-//! *Invariant*: `version` changes only under the write lock, so it fits the value that a reader has.
+//! *Invariant*: `version` changes only under the write lock, so it fits the value that a reader
+//! has.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
@@ -160,7 +161,8 @@ mod tests {
         Suite::<Runtime>::test_all();
     }
 
-    /// A sender on another thread sends and ends at once. The receiver gets that value in each case.
+    /// A sender on another thread sends and ends at once. The receiver gets that value in each
+    /// case.
     #[tokio::test]
     async fn no_last_value_is_missed() {
         for _ in 0..2000 {

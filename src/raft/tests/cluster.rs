@@ -282,7 +282,8 @@ async fn writes_come_back_after_the_leader_is_killed() {
 }
 
 /// To confirm a read, the leader asks voters for their term. One follower votes in a later term,
-/// unknown to the leader. The other follower still confirms the leader's term, until it is silent.
+/// unknown to the leader. The other follower still confirms the leader's term, until it is
+/// recovering.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     let cluster = Cluster::start().await;
@@ -305,13 +306,13 @@ async fn a_round_of_terms_needs_a_quorum_in_the_leaders_term() {
     // then asks the other follower.
     rounds.read_index(term, &others).await;
     assert_eq!(rounds.read_index(term, &others).await, Some(index));
-    // A silent follower may have forgotten a later vote, so it confirms no term. Now neither
+    // A recovering follower may have forgotten a later vote, so it confirms no term. Now neither
     // follower confirms.
     running(leader + 2).network.promises().fall_silent();
     for _ in 0..3 {
         assert_eq!(rounds.read_index(term, &others).await, None);
     }
-    assert_eq!(rounds.read_index(term, &[]).await, Some(index), "a lone voter");
+    assert_eq!(rounds.read_index(term, &[]).await, Some(index), "a single voter");
     vote_later(leader);
     assert_eq!(rounds.read_index(term, &[]).await, None);
     cluster.stop().await;

@@ -1,9 +1,9 @@
-//! A small model of Raft that checks the rule for a member that forgot its promises. One of three
-//! voters, called *the copy*, is restarted once from an older copy of its data. The test tries
-//! every order of steps, up to a limit of terms and entries. Violations are two leaders in one
-//! term, a leader that lacks a committed entry, and two different entries at one index. Messages
-//! are not modelled: an answer comes at once or never. [`unsure`] checks the rules for a copy that
-//! no member can expose.
+//! A small model of Raft that checks the rule for a member that forgot its votes and
+//! acknowledgements. One of three voters, called *the copy*, is restarted once from an older copy
+//! of its data. The test tries every order of steps, up to a limit of terms and entries. Violations
+//! are two leaders in one term, a leader that lacks a committed entry, and two different entries at
+//! one index. Messages are not modelled: an answer comes at once or never. [`unsure`] checks the
+//! rules for a copy that no member can expose.
 
 mod unsure;
 
@@ -234,7 +234,8 @@ impl World {
         true
     }
 
-    /// Lets the leader remove the silent copy's vote, or give it back when the copy has caught up.
+    /// Lets the leader remove the recovering copy's vote, or give it back when the copy has caught
+    /// up.
     fn change_voters(&mut self, i: usize) -> bool {
         let silent = self.nodes[COPIED].silent;
         let node = &mut self.nodes[i];
@@ -283,7 +284,7 @@ fn explore(rule: Rule) -> Result<usize, String> {
 /// leaders, and acknowledged rows could be lost.
 #[test]
 #[ignore = "long"]
-fn a_member_that_forgot_is_silent_until_its_vote_is_taken_away() {
+fn a_member_that_forgot_is_recovering_until_its_vote_is_taken_away() {
     assert!(explore(Rule::GoesOn).is_err());
     assert!(explore(Rule::Acknowledges).is_err(), "what is lost may be a vote for a newer leader");
     let worlds = explore(Rule::Silent).unwrap();

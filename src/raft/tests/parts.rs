@@ -283,7 +283,7 @@ fn the_record_waits_for_the_last_part() {
     for replica in &replicas {
         let covered = replica.catalog.checkpoint().unwrap();
         assert_eq!(covered.last.unwrap().index + 1, first.log_id.index);
-        assert!(!replica.store(2).is_dirty(), "it is folded all the same");
+        assert!(!replica.store(2).is_dirty(), "it is written back all the same");
     }
     // The follower restarts before the last part, and collects the parts again from the log.
     // Nothing is applied twice.

@@ -69,7 +69,7 @@ impl RaftStateMachine<TypeConfig> for Toy {
                 }
             }
             if let Some(responder) = responder {
-                responder.send(Applied { outcomes });
+                responder.send(EntryOutcomes { outcomes });
             }
         }
         Ok(())

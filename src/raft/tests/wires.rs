@@ -46,7 +46,7 @@ const UNKNOWN: &[u8] = b"from next year";
 
 /// Test double for consensus. Answers appends at once, or when the test says so.
 #[derive(Default)]
-struct Door {
+struct FakeRaft {
     handed: Mutex<Vec<u64>>,
     /// Number of appends with the first entries of a log.
     firsts: AtomicU64,
@@ -56,7 +56,7 @@ struct Door {
     installed: Mutex<Option<Vec<u8>>>,
 }
 
-impl PeerRaft for Door {
+impl PeerRaft for FakeRaft {
     fn append(&self, request: AppendRequest) -> BoxFuture<'static, Result<AppendAnswer, Stopped>> {
         let index = request.entries.first().map_or(0, |entry| entry.log_id.index);
         self.handed.lock().push(index);
@@ -148,11 +148,11 @@ impl PeerHooks for Hooks {
     }
 }
 
-fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<Door>, Arc<Hooks>) {
-    let (door, hooks) = (Arc::new(Door::default()), Arc::new(Hooks::default()));
+fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<FakeRaft>, Arc<Hooks>) {
+    let (fake_raft, hooks) = (Arc::new(FakeRaft::default()), Arc::new(Hooks::default()));
     let lease = LeaseGuard::at_start(Env::real().clock, &RaftTimeouts::default(), fresh);
     let handler = PeerHandler {
-        raft: door.clone(),
+        raft: fake_raft.clone(),
         identity: Identity::new(node, cluster),
         lease: Arc::new(lease),
         campaigns: Arc::default(),
@@ -160,7 +160,7 @@ fn handler(node: u64, cluster: u64, fresh: bool) -> (Arc<PeerHandler>, Arc<Door>
         executor: Executor::Threads,
         refused: Mutex::default(),
     };
-    (Arc::new(handler), door, hooks)
+    (Arc::new(handler), fake_raft, hooks)
 }
 
 /// Connects to a handler in this process. Can cut a stream after a number of bytes.

@@ -16,12 +16,12 @@
 //! After each commit, openraft sends a request without entries, only to report the commit index.
 //! Such a request *lingers*: the client holds it back for [`LINGER`]. Under load, a request with
 //! entries comes within that time and replaces the lingering request. This saves half of all
-//! requests. The commit of a write after a quiet time is reported at once, because no other write
+//! requests. The commit of a write after an idle time is reported at once, because no other write
 //! is likely to follow, and the peer's readers may wait for it.
 //!
 //! If entries are committed before this peer acknowledges them, the quorum does not need this peer.
-//! The client of such a peer [pauses](super::pause) after a request, if its unanswered requests have
-//! less than [`PAUSE_BYTES_MAX`] bytes in total.
+//! The client of such a peer [pauses](super::pause) after a request, if its unanswered requests
+//! have less than [`PAUSE_BYTES_MAX`] bytes in total.
 //!
 //! *Invariant*: only the session that sent a request gets the answer, in the order of the requests.
 
@@ -72,7 +72,7 @@ struct SentAppend {
     /// Log ids of the entry before the request's entries, and of the request's last entry. `None`
     /// after the request's session has ended.
     range: Option<(Option<RaftLogId>, Option<RaftLogId>)>,
-    /// Promise that the peer makes by acknowledging this request; `None` without entries.
+    /// High-water mark that the peer reaches by acknowledging this request; `None` without entries.
     promise: Option<Promise>,
 }
 
@@ -93,7 +93,7 @@ struct AppendLink {
     next_commit_at: Instant,
     /// Time of the last request with entries.
     entries_at: Instant,
-    /// True from the first entries after a quiet time until the next request.
+    /// True from the first entries after an idle time until the next request.
     was_quiet: bool,
     pause: Option<Pause>,
     pauses: Arc<Pauses>,
@@ -423,7 +423,8 @@ impl AppendClient {
 
     async fn open(&mut self) -> Result<(), ConnectError> {
         if let Err(recovering) = self.identity.check_not_recovering() {
-            // A silent node must not act as leader. So it sends no appends, and its lease expires.
+            // A recovering node must not act as leader. So it sends no appends, and its lease
+            // expires.
             self.state = LinkState::Closed;
             let (address, reason) = (self.address.get(), recovering.to_string());
             return Err(ConnectError::Refused { address, reason });

@@ -6,8 +6,8 @@
 //! connect. If that fails, all waiting requests fail. The next request starts a new attempt.
 //!
 //! A caller's time limit is for the answer alone, and is never shorter than the longest round trip.
-//! A request that needs a new connection gets more time, unless the peer was silent at the last
-//! attempt.
+//! A request that needs a new connection gets more time, unless the peer was unresponsive at the
+//! last attempt.
 //!
 //! *Invariant*: each request gets one answer or one error. After an error with unknown outcome the
 //! peer may have executed the request.

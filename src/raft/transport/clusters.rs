@@ -22,11 +22,12 @@ use quire_base::phrases::CLUSTER_ENDED;
 /// Time after its last call for which another cluster counts as running.
 const CALLER_ALIVE_FOR: Duration = Duration::from_secs(10);
 
-/// Refusal by an *heir*: a cluster that was recovered or restored from the caller's. The caller's
-/// cluster need not have ended, because a restore may be a rehearsal.
+/// Refusal by a *descendant*: a cluster that was recovered or restored from the caller's. The
+/// caller's cluster need not have ended, because a restore may be a rehearsal.
 const HEIR: &str = "wrong cluster: this one was recovered or restored from yours";
 
-/// Tells clusters apart without giving their ids away. Members before 0.18 tell none, which is 0.
+/// Tells clusters apart without giving their ids away. Members before 0.18 send none, which counts
+/// as 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fingerprint(pub u64);
 
@@ -53,7 +54,7 @@ impl Fingerprint {
 /// The cluster that may make an empty node its member.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Sought {
-    /// The node has no list, and waits to be added.
+    /// The node has no addresses to join, and waits to be added.
     #[default]
     Any,
     NotFound,
@@ -68,7 +69,7 @@ pub(crate) struct OtherClusters {
     has_met_heir: AtomicBool,
     /// Ids of the clusters from which this node was recovered, and this node's address.
     replaced: OnceLock<(Vec<u64>, String)>,
-    /// Address of the cluster that has replaced this node's cluster.
+    /// Address of the successor: the cluster that has replaced this node's cluster.
     successor: OnceLock<String>,
     has_ended: Notify,
     was_called: AtomicBool,
@@ -99,7 +100,7 @@ impl OtherClusters {
         }
     }
 
-    /// Notes the hello of a node of another cluster. Fails if this cluster comes from that one.
+    /// Records the hello of a node of another cluster. Fails if this cluster comes from that one.
     pub(super) fn note_call(&self, own: NodeId, hello: &Hello) -> Result<(), Rejection> {
         if let Some((clusters, address)) = self.replaced.get()
             && clusters.contains(&hello.cluster)
@@ -145,7 +146,7 @@ impl OtherClusters {
         &self.listening
     }
 
-    /// Notes the reason with which a node of another cluster has refused this node.
+    /// Records the reason with which a node of another cluster has refused this node.
     pub(super) fn note_refusal(&self, reason: &str) {
         self.has_met_heir.fetch_or(reason == HEIR, Ordering::AcqRel);
         if let Some(address) = reason.strip_prefix(CLUSTER_ENDED) {
@@ -154,7 +155,7 @@ impl OtherClusters {
         }
     }
 
-    /// Address of the cluster that has replaced this node's cluster.
+    /// Address of the successor: the cluster that has replaced this node's cluster.
     pub(crate) fn successor(&self) -> Option<&str> {
         self.successor.get().map(String::as_str)
     }

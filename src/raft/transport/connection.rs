@@ -464,6 +464,7 @@ pub fn connect(
                 }
             }
         };
+
         let limited = tokio::time::timeout(CONNECT_MAX, attempts).await;
         let greeted = limited.unwrap_or_else(|_| Err(timed_out(&identity, &address)));
         let is_admitted = matches!(greeted, Ok(Greeted { answer: Admission::Admitted { .. }, .. }));
@@ -485,11 +486,12 @@ pub fn connect(
                 if cluster != 0 && local != 0 && cluster != local {
                     return Err(ConnectError::WrongCluster { address });
                 }
+
                 identity.note_answer(to, &address, None);
                 identity.members.lock().leases.insert(node, lease_ms);
-                // `hear` makes this node silent if the peer remembers more than this node's log
-                // has. The error is ignored, because a silent node may still connect. Before this
-                // node asks for a vote, `network.rs` checks that it is not silent.
+                // This node begins recovering if the peer remembers more than this node's log
+                // has. The error is ignored, because a recovering node may still connect. Before
+                // this node asks for a vote, `network.rs` checks that it is not recovering.
                 let _ = identity.promises.hear(identity.node(), promise);
                 if let Some(history) = identity.history().filter(|_| !claim.is_empty())
                     && history.is_contradicted(node, claim).await
@@ -544,7 +546,8 @@ async fn greet(
     Ok(Greeted { connection, answer })
 }
 
-/// Returns the error of a connection that took too long. Without an address, the peer is not to blame.
+/// Returns the error of a connection that took too long: the failed lookup, if the name has no
+/// address.
 fn timed_out(identity: &Identity, address: &str) -> io::Error {
     match identity.name_failure(address) {
         Some(failure) if !failure.has_addresses => io::Error::other(failure.why),
@@ -581,7 +584,8 @@ const WRONG_CLUSTER: &str = "wrong cluster: this node belongs to another one";
 
 /// Returns a temporary refusal. This node sends the refusal in three cases:
 ///
-/// - This node has no cluster yet, and has not found the peer's cluster through its list.
+/// - This node has no cluster yet, and has not found the peer's cluster at the addresses that it
+///   should join.
 /// - This node has no cluster yet, and the connecting peer does not list it as a member.
 /// - This node is creating a cluster and has not begun its log.
 pub(crate) fn not_listed_yet() -> Rejection {
@@ -606,6 +610,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
             format!("unknown protocol version {}, expected {VERSION}", hello.version).into()
         );
     }
+
     if hello.cluster != 0 && hello.cluster != local {
         identity.other_clusters.note_call(identity.node(), hello)?;
     }
@@ -618,6 +623,7 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     if local == 0 && hello.cluster != 0 && hello.to != 0 && !is_sought() {
         return Err(not_listed_yet());
     }
+
     let Some(channel) = hello.channel() else {
         return Err(format!("{UNKNOWN_CHANNEL} {}", hello.channel).into());
     };
@@ -630,6 +636,8 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
     if hello.to != identity.node() && hello.to != 0 {
         return Err(format!("this is node {}, not node {}", identity.node(), hello.to).into());
     }
+
+    // A node that has not joined yet needs requests, and no other channel.
     let known = match channel {
         Channel::Requests => true,
         Channel::Append | Channel::Snapshot => hello.cluster != 0 && hello.to != 0,
@@ -643,10 +651,11 @@ pub fn admit(identity: &Identity, hello: &Hello) -> Result<Channel, Rejection> {
         let why = "only members may append entries, send snapshots or use the clients' channel";
         return Err(why.to_owned().into());
     }
+
     let appends = matches!(channel, Channel::Append | Channel::Snapshot);
-    // The hello has the promise that the peer remembers of this node. If this node's log has less,
-    // `hear` makes this node silent. A silent node refuses appends and snapshots. A peer without a
-    // cluster id is not a member, so the promise in its hello is ignored.
+    // The hello has the high-water mark that the peer remembers of this node. If this node's log
+    // has less, this node begins recovering, and refuses appends and snapshots. A peer without a
+    // cluster id is not a member, so the mark in its hello is ignored.
     if hello.cluster != 0
         && let Err(silent) = identity.promises.hear(identity.node(), hello.promise)
         && appends

@@ -1,9 +1,10 @@
 //! How long a new connection to a peer may take, and what happens if its caller gives up.
 //!
-//! A distant peer needs a long limit. But TCP repeats a lost packet after ever longer pauses, so one
-//! long attempt would notice late that a cut has healed. Therefore attempts overlap.
+//! A distant peer needs a long limit. But TCP repeats a lost packet after ever longer pauses, so
+//! one long attempt would notice late that a cut has healed. Therefore attempts overlap.
 //!
-//! *Invariant*: a dial ends within [`CONNECT_MAX`]. An address has at most one dial without a caller.
+//! *Invariant*: a dial ends within [`CONNECT_MAX`]. An address has at most one dial without a
+//! caller.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -24,7 +25,7 @@ pub(crate) const CONNECT_MAX: Duration = Duration::from_secs(5);
 
 const NEXT_ATTEMPT_AFTER: Duration = Duration::from_secs(1);
 
-/// Time for which a connection waits for its next caller. The peer soon closes a silent one.
+/// Time for which a connection waits for its next caller. The peer soon closes an idle one.
 const UNCLAIMED_MAX: Duration = Duration::from_secs(2);
 
 /// Begins an attempt each second, until one of them ends. The caller limits the time.

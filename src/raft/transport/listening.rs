@@ -1,7 +1,8 @@
-//! The time in which a hosted node listens for the calls of a cluster, before it leads alone.
+//! The time in which a node inside a host program (libdqlite) waits for an existing cluster to
+//! connect, before it leads a new one as a single node.
 //!
-//! A host may open its port only after the node's start has returned. So the time begins with the
-//! first request of a client, and requests wait for its end.
+//! The host program may open its port only after the node's start has returned. So the time begins
+//! with the first request of a client, and requests wait for its end.
 //!
 //! *Invariant*: a node listens at most once after each start.
 

@@ -36,8 +36,8 @@ const REFRESH_EVERY: Duration = Duration::from_secs(10);
 /// Each new connection asks for a lookup, because the node may have moved. This limits their rate.
 const REFRESH_MIN: Duration = Duration::from_secs(1);
 
-/// Longest wait for a lookup. By default, the C library gives each silent name server 5 s, and
-/// knows up to three servers.
+/// Longest wait for a lookup. By default, the C library gives each unresponsive name server 5 s,
+/// and knows up to three servers.
 pub(crate) const LOOKUP_MAX: Duration = Duration::from_secs(12);
 
 /// A first lookup that has run this long is reported as a failure.
@@ -120,7 +120,8 @@ struct Answer {
     failure: Option<String>,
 }
 
-/// False for IP addresses, Unix sockets, and addresses that only a host understands.
+/// False for IP addresses, Unix sockets, and addresses that only a host program (libdqlite)
+/// understands.
 fn needs_lookup(address: &str) -> bool {
     has_host_name(address) && check_listen(address).is_ok()
 }
@@ -181,8 +182,8 @@ impl Names {
         self.known(address)?.failure()
     }
 
-    /// Notes that a connection to `address` was not admitted. Another node may have answered, or a
-    /// frozen one, so the next connection prefers the name's other addresses.
+    /// Records that a connection to `address` was not admitted. Another node may have answered, or
+    /// a frozen one, so the next connection prefers the name's other addresses.
     pub(crate) fn note_not_admitted(&self, address: &str) {
         if let Some(name) = self.known(address) {
             name.order.lock().note_not_admitted();

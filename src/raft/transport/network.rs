@@ -8,8 +8,9 @@
 //! tries again after a pause.
 //!
 //! *Invariant*: after a restart, this node asks for no vote until any lease that it granted before
-//! has expired ([`crate::raft::lease`]). The node also asks for no vote while it is silent
-//! ([`crate::raft::promises`]). A quiet leader sends no append or snapshot ([`crate::raft::quiet`]).
+//! has expired ([`crate::raft::lease`]). The node also asks for no vote while it is recovering
+//! ([`crate::raft::promises`]). A leader without a quorum sends no append or snapshot during its
+//! quiet period ([`crate::raft::quiet`]).
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -198,12 +199,12 @@ impl Network {
         self.shared.announced_commit.load(Ordering::Acquire)
     }
 
-    /// Notes that a reader on a follower waits for the newest entries.
+    /// Records that a reader on a follower waits for the newest entries.
     pub(crate) fn note_reader(&self) {
         self.shared.pauses.note_reader();
     }
 
-    /// True while this node may have forgotten a promise.
+    /// True while this node may have forgotten a vote or an acknowledgement.
     pub(crate) fn is_silent(&self) -> bool {
         self.promises().is_silent()
     }
@@ -451,7 +452,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         self.check_may_campaign()?;
         let request = PeerRequest::PreVote(request);
         let answer = self.ask_for_vote(request, limits::PEER_SILENCE_MAX).await?;
-        // A rival's request may have crossed this one.
+        // Another candidate's request may have crossed this one.
         self.check_may_campaign()?;
         Ok(answer)
     }

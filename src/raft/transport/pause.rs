@@ -49,7 +49,7 @@ impl Pauses {
         })
     }
 
-    /// Notes the commit index of a request to any peer. A new commit makes the pause longer.
+    /// Records the commit index of a request to any peer. A new commit makes the pause longer.
     pub(crate) fn note_committed(&self, committed: Option<RaftLogId>) {
         let state = &mut *self.0.lock();
         if committed <= state.committed {
@@ -63,7 +63,7 @@ impl Pauses {
         }
     }
 
-    /// Notes that a reader on a follower waits for the newest entries, and then for their commit.
+    /// Records that a reader on a follower waits for the newest entries, and then for their commit.
     pub(crate) fn note_reader(&self) {
         self.0.lock().read_at = Some(Instant::now());
     }

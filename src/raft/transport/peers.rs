@@ -4,7 +4,7 @@
 //! Appends go to consensus as they arrive, without waiting for earlier ones. They are answered in
 //! order, each when its entries are on disk. Other requests are answered in any order. This node
 //! refuses votes, pre-votes and leadership transfers while a lease that it granted before its
-//! restart may still be valid. While the node is silent ([`crate::raft::promises`]), it refuses
+//! restart may still be valid. While the node is recovering ([`crate::raft::promises`]), it refuses
 //! these three kinds of request too, and acknowledges no append. [`crate::raft::trust`] has the
 //! rules for a node that may run on an older copy.
 //!
@@ -161,12 +161,12 @@ pub trait PeerHooks: Send + Sync + 'static {
         true
     }
 
-    /// Notes that an append of the leader `from` was accepted. Must be cheap.
+    /// Reports that an append of the leader `from` was accepted. Must be cheap.
     fn heard_leader(&self, from: NodeId) {
         let _ = from;
     }
 
-    /// Notes that a connection for appends has ended. Must be cheap.
+    /// Reports that a connection for appends has ended. Must be cheap.
     fn lost_leader(&self) {}
 
     /// True when this node's log has a vote or an entry. Purged entries count too. Must be cheap.
@@ -542,6 +542,9 @@ async fn answer(
         }
         return Ok(answer);
     }
+
+    // The rest belongs to an election. A node stays out of it unless it knows all its earlier votes
+    // and leases.
     if handler.identity.cluster() == 0 {
         return Err(PeerRefusal::new("this node belongs to no cluster yet"));
     }

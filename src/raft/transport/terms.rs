@@ -69,7 +69,7 @@ impl TermRounds {
         TermRounds { log, network, voters: BTreeMap::new() }
     }
 
-    /// Confirms that this node, the leader of `term`, has no successor. `others` are the other
+    /// Confirms that this node, the leader of `term`, has not been replaced. `others` are the other
     /// voters. Returns the index of the last entry that any member may have applied, or `None` if
     /// the round failed.
     pub(crate) async fn read_index(&mut self, term: u64, others: &[NodeId]) -> Option<u64> {

@@ -1,7 +1,7 @@
-//! State that callers of the log share with the writer's lane (`writer.rs`), under one lock that is
-//! held briefly. Contains the queue of calls, a cache of the newest entries, and the disk positions
-//! of the written entries. A *call* is a request to append, store a vote, truncate or purge. A call
-//! changes this state at once, before the call is durable.
+//! State that callers of the log share with the writer's thread (the *lane*, `writer.rs`), under
+//! one lock that is held briefly. Contains the queue of calls, a cache of the newest entries, and
+//! the disk positions of the written entries. A *call* is a request to append, store a vote,
+//! truncate or purge. A call changes this state at once, before the call is durable.
 //!
 //! *Invariant*: an entry that is not yet written is in the cache.
 
@@ -30,6 +30,7 @@ pub(super) struct Call {
     pub number: u64,
 }
 
+/// Reason why the log takes no more calls.
 #[derive(Clone)]
 pub(super) struct Ended {
     kind: io::ErrorKind,

@@ -107,7 +107,7 @@ mod tests {
     use super::{Change, Index, Location};
 
     #[test]
-    fn places_and_sums_follow_the_changes() {
+    fn locations_and_sums_follow_the_changes() {
         let mut index = Index::default();
         let place = |offset: u64, bytes: u64| Location { segment: 1, offset, bytes };
         for i in 0..10 {

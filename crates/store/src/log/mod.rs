@@ -1,9 +1,9 @@
 //! Raft log on disk: one append-only stream of records in *segments* (preallocated files).
 //!
 //! This log is the only write-ahead log of the node. Its records are entries, votes, truncations,
-//! purges and the committed index. Calls are queued. One lane writes all queued records as one
-//! *group*, syncs the group once, and then calls the [`Done`] callback of each call. A [`Done`]
-//! with `Ok` means: this record *and every record before it* are durable.
+//! purges and the committed index. Calls are queued. One thread (a *lane*) writes all queued
+//! records as one *group*, syncs the group once, and then calls the [`Done`] callback of each call.
+//! A [`Done`] with `Ok` means: this record *and every record before it* are durable.
 //!
 //! Written records are never overwritten. After a power cut the last group may be incomplete (a
 //! "torn tail"). The torn tail is cut off, because no `Done` has reported its records as durable. A

@@ -7,7 +7,7 @@
 //!
 //! A *group* is the records that share one sync. A *torn tail* is what an interrupted write left at
 //! the end of the log. Only the last group can be torn. So a bad record in the head is damage if a
-//! later group was written. Each of these facts proves that a later group was written:
+//! later group was written. Each of these proves that a later group was written:
 //!
 //! - the head contains a record of a later group;
 //! - a later segment with a bad header contains such a record;
@@ -111,6 +111,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         next_segment: numbers.last().map_or(1, |last| last + 1),
         ..Recovered::default()
     };
+
     let mut head = None;
     for number in numbers.iter().rev() {
         let file = disk.open(&segment_path(*number))?;
@@ -125,6 +126,8 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         recovered.from_the_start = true;
         return Ok(recovered);
     };
+
+    // Replays the segments before the head, from the state in the oldest one's header.
     recovered.newest = Some((head.header.segment, head.bytes.len() as u64));
     let before = segments_before(disk, &numbers, &head, covered)?;
     let mut replay = Replay::default();
@@ -138,6 +141,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         let bytes = read(&**file, Some(*end))?;
         let whole = replay.whole_segment(header, &bytes, *end, next);
         if whole.is_err() && is_covered(next, covered) {
+            // The checkpoint has all entries up to here, so the log may begin after the damage.
             replay = Replay { state: next.state, chain: next.chain, index: Index::default() };
             recovered.from_the_start = false;
             recovered.segments.clear();
@@ -148,6 +152,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         recovered.segments.push((header.segment, file.clone()));
         recovered.needed.push((file.clone(), *end));
     }
+
     read_head(disk, head, &mut replay, &mut recovered)?;
     let counted: BTreeSet<u64> = recovered.segments.iter().map(|(number, _)| *number).collect();
     recovered.superseded.extend(
@@ -168,13 +173,14 @@ impl Recovered {
             Replay { state: self.state, index: std::mem::take(&mut self.index), chain: self.chain };
         let mut at = 0;
         while at < self.last_group.len() {
-            let place = offset + at as u64;
-            let decoded = decode(&self.last_group[at..], segment, place)
-                .filter(|decoded| replay.apply(decoded, segment, place))
-                .ok_or_else(|| damaged(segment, place, replay.state, None))?;
+            let record_offset = offset + at as u64;
+            let decoded = decode(&self.last_group[at..], segment, record_offset)
+                .filter(|decoded| replay.apply(decoded, segment, record_offset))
+                .ok_or_else(|| damaged(segment, record_offset, replay.state, None))?;
             at += decoded.bytes;
         }
         Replay { state: self.state, index: self.index, chain: self.chain } = replay;
+
         let first_needed = index_of(self.state.purged).map_or(0, |purged| purged + 1);
         let (last, covered) = (index_of(self.state.last), index_of(self.covered));
         match self.index.first() {
@@ -241,6 +247,8 @@ fn read_head(
 ) -> Result<(), LogError> {
     let FoundSegment { header, file, mut bytes } = head;
     replay.check_header(&header)?;
+
+    // Finds the end of the valid records. A bad record there is damage if a later group exists.
     let mut tail = scan(&header, &bytes, &mut |_, _| true)?;
     let later = find_later(&bytes, header.segment, tail.end, tail.group);
     let is_damaged = later.is_some() || header.group > tail.group;
@@ -249,6 +257,8 @@ fn read_head(
         tracing::warn!("one byte at the end of the Raft log had changed, and is restored");
         tail = scan(&header, &bytes, &mut |_, _| true)?;
     }
+
+    // Replays all but the last group, which the caller copies first.
     let kept_end = tail.last_group_start;
     let mut bad = None;
     scan(&header, &bytes[..kept_end], &mut |at, decoded| {
@@ -261,11 +271,13 @@ fn read_head(
     if let Some(at) = bad {
         return Err(damaged(header.segment, at, replay.state, None));
     }
+
     if let Some(damage) = damage.filter(|_| !planted(Bug::DamageAsTornTail)) {
         return Err(damage);
     }
     let at = Some((header.segment, tail.end as u64));
     no_later_group(disk, &recovered.unused, tail.group, next_index(tail.state), at)?;
+
     recovered.damaged_tail = (!may_be_torn(&bytes, tail.end)).then_some(tail.end as u64);
     recovered.last_group = bytes[kept_end..tail.end].to_vec();
     recovered.group = tail.group;

@@ -86,6 +86,7 @@ pub struct Gap {
     votes: Vec<Vote>,
 }
 
+/// What follows a gap.
 enum Behind {
     Record { group: u64, chain: u64 },
     Segment(SegmentHeader),
@@ -265,6 +266,8 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     let file = disk.open(&segment_path(segment))?;
     let Some(header) = read_header(&*file, segment)? else { return Ok(None) };
     let bytes = read(&*file, None)?;
+
+    // The next segment's header says where the records of this segment end.
     let mut next = None;
     for number in numbers.into_iter().filter(|number| *number > segment) {
         let header = read_header(&*disk.open(&segment_path(number))?, number)?;
@@ -272,6 +275,8 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     }
     let limit = next.map_or(u64::MAX, |next| next.previous_end);
     let limit = usize::try_from(limit).unwrap_or(usize::MAX).min(bytes.len());
+
+    // The gap begins where the good records end, which must be at the reported damage.
     let (mut chain, mut ids) = (header.chain, Vec::from_iter(header.state.last));
     let scanned = scan(&header, &bytes[..limit], &mut |_, decoded| {
         chain = decoded.chain;
@@ -286,6 +291,8 @@ fn find_gap(disk: &dyn Disk, segment: u64, offset: u64) -> Result<Option<Gap>, L
     if tail.end as u64 != offset {
         return Ok(None);
     }
+
+    // It ends at the next good record, or at the end of the segment.
     let (end, behind) = match find(&bytes[..limit], segment, tail.end + ALIGN_BYTES, |_| true) {
         Some((at, Decoded { group, chain, .. })) => (at, Behind::Record { group, chain }),
         None => match next {

@@ -1,6 +1,6 @@
-//! Lane that writes the log. A *call* is a queued request to append entries, store a vote, truncate
-//! or purge. The lane writes the records of each call, and then runs the call's callback. A *group*
-//! is the records that share one write and one sync.
+//! Thread (*lane*) that writes the log. A *call* is a queued request to append entries, store a
+//! vote, truncate or purge. The lane writes the records of each call, and then runs the call's
+//! callback. A *group* is the records that share one write and one sync.
 //!
 //! A group never spans two segments. A group that does not fit begins the next segment: one write
 //! and one sync cover the segment's header and the group. The next segment (the *spare*) is created
@@ -113,14 +113,19 @@ pub(super) fn start(
         disk.create_dir(DIR)?;
     }
     disk.sync_dir("")?;
+
     let mut recovered = recover(&*disk, options.covered)?;
     end::check(&*disk, &recovered)?;
+
+    // These segments have no valid header, and recovery has found no acknowledged record in them.
     for number in &recovered.unused {
         disk.remove(&segment_path(*number))?;
     }
     let (segment, offset) = begin_fresh(&*disk, options, &mut recovered)?;
     end::note(&*disk, segment.number, segment.bytes);
     metrics.lacks_spare.store(segment.bytes < options.segment_bytes, Ordering::Relaxed);
+
+    // The new segment's header is durable, so no later recovery reads these segments.
     for number in &recovered.superseded {
         disk.remove(&segment_path(*number))?;
     }
@@ -130,8 +135,8 @@ pub(super) fn start(
             file.set_len(*bytes)?;
         }
     }
-    let Recovered { state, index, chain, group, segments, purge_covered_to: passed_over, .. } =
-        recovered;
+
+    let Recovered { state, index, chain, group, segments, purge_covered_to, .. } = recovered;
     let mut segments: std::collections::BTreeMap<_, _> = segments.into_iter().collect();
     segments.insert(segment.number, segment.file.clone());
     let front = Front::new(state, index, segments, options.cache_bytes_max);
@@ -153,7 +158,8 @@ pub(super) fn start(
         building: Group::new(state, chain),
         calls: Vec::new(),
     };
-    if let Some(upto) = passed_over {
+
+    if let Some(upto) = purge_covered_to {
         tracing::warn!(
             upto = upto.index,
             "old entries of the Raft log are damaged or missing; no data is lost, because the \
@@ -290,8 +296,9 @@ impl Writer {
                     front.queue = calls.split_off(due);
                 }
                 // The committed index alone is not worth a sync, except when the log stops.
-                let ride = !calls.is_empty() || front.stopped;
-                let committed = (ride && front.committed_is_new).then_some(front.state.committed);
+                let may_write = !calls.is_empty() || front.stopped;
+                let committed =
+                    (may_write && front.committed_is_new).then_some(front.state.committed);
                 front.committed_is_new &= committed.is_none();
                 (committed, front.failed.clone())
             };
@@ -449,15 +456,15 @@ impl Writer {
         let unsynced = planted(Bug::AckBeforeSync)
             || planted(Bug::VoteNotSynced) && self.building.changes.is_empty();
         let timed =
-            self.metrics.on_sync.get().map(|(clock, tell)| (clock.monotonic(), clock, tell));
+            self.metrics.on_sync.get().map(|(clock, on_sync)| (clock.monotonic(), clock, on_sync));
         if !unsynced
             && let Err(error) = self.segment.file.sync()
             && !planted(Bug::SyncErrorIgnored)
         {
             return Err(error);
         }
-        if let Some((began, clock, tell)) = timed {
-            tell(clock.monotonic().saturating_sub(began));
+        if let Some((began, clock, on_sync)) = timed {
+            on_sync(clock.monotonic().saturating_sub(began));
         }
         self.group += 1;
         let metrics = &self.metrics;

@@ -104,7 +104,7 @@ impl Base {
         Ok(Arc::new(file))
     }
 
-    /// Notes that another copy of the database replaces the files. Open files can still be read,
+    /// Records that another copy of the database replaces the files. Open files can still be read,
     /// but closed files are never opened again.
     pub(super) fn replace(&self) {
         self.slot.state.write().is_replaced = true;

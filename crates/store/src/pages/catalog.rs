@@ -2,7 +2,7 @@
 //!
 //! The checkpoint record (`record.rs`) contains the id of the last log entry that it covers, called
 //! L here, and the membership at L. For each database it contains id, name, page size and
-//! *position*: the version of the base, and that version's place in the log. At start a database
+//! *position*: the version of the base, and that version's log position. At start a database
 //! opens at that position, or at a newer position in its `NAME.ckpt`. Then the entries after L are
 //! replayed.
 //!
@@ -76,8 +76,9 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// Returns the checkpoint record that covers `applied`, with the stems after `moves`. The
-    /// caller holds the `checkpointing` lock, so the bases and their stems cannot change.
+    /// Returns the checkpoint record that covers `applied`, with the *stems* (file names without
+    /// their extension) after `moves`. The caller holds the `checkpointing` lock, so the bases and
+    /// their stems cannot change.
     pub(super) fn record(&self, applied: Applied, moves: &[StoreMove]) -> CheckpointRecord {
         let moved: BTreeMap<_, _> =
             moves.iter().filter_map(|it| Some((it.store.id(), it.to.clone()?))).collect();
@@ -104,7 +105,7 @@ impl Databases {
         self.by_id.insert(store.id(), store);
     }
 
-    /// Puts a repaired store in the place of the store with the same id. Returns the store that is
+    /// Puts a repaired store in place of the store with the same id. Returns the store that is
     /// not used: the old one, or `repaired` itself if the database was removed during the repair.
     pub(super) fn exchange(&mut self, repaired: Arc<Store>) -> Arc<Store> {
         let Some(old) = self.by_id.get_mut(&repaired.id()) else {
@@ -380,6 +381,8 @@ impl Catalog {
             // A snapshot is about to be installed, and relies on the files as they are.
             return Ok(self.recorded());
         }
+
+        // Pins all changed databases at one log entry. `cut` is where a replay would begin.
         let (cut, mut listing, targets, mut behind) = {
             let applied = self.applied.lock();
             let stores = self.all();
@@ -393,24 +396,26 @@ impl Catalog {
         if targets.is_empty() && moves.is_empty() && cut == *self.recorded.lock() {
             return Ok(cut);
         }
+
         if !planted(Bug::RecordAheadOfLog) {
             log_durable()?;
         }
         if planted(Bug::RecordBeforeFolds) && targets.len() > 1 {
             write_record(&**self.disk(), &listing.record(cut.clone(), &[]))?;
         }
-        let folds = overlap(&**self.disk(), &targets, Target::fold);
+
+        let results = overlap(&**self.disk(), &targets, Target::fold);
         let mut failed = None;
-        for (target, folded) in targets.iter().zip(folds) {
-            match folded {
-                Ok(is_there) => behind |= !is_there,
-                // Another program is reading the base file and blocks the fold. The log keeps the
-                // entries until a later fold succeeds.
+        for (target, result) in targets.iter().zip(results) {
+            match result {
+                Ok(has_reached_target) => behind |= !has_reached_target,
+                // Another program is reading the base file and blocks its checkpoint. The log keeps
+                // the entries until a later one succeeds.
                 Err(PagesError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
                     target.note_blocked(&error);
                     behind = true;
                 }
-                // The other databases are still folded, which frees their memory.
+                // The other databases are still written back, which frees their memory.
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
@@ -418,9 +423,12 @@ impl Catalog {
         if let Some(error) = failed.take_if(|_| listing.removed.is_empty()) {
             return Err(error);
         }
+
         // The new record covers `cut` only if no database stayed behind.
         let covered = if behind || failed.is_some() { self.recorded() } else { cut };
         loop {
+            // A move may free the file name that another one waits for, so there can be several
+            // rounds.
             write_record(&**self.disk(), &listing.record(covered.clone(), &moves))?;
             *self.moving.lock() = moves;
             self.finish_moves()?;
@@ -430,9 +438,12 @@ impl Catalog {
                 break;
             }
         }
+
         let covered = if planted(Bug::PurgePastRecord) { self.applied().clone() } else { covered };
         *self.recorded.lock() = covered.clone();
         drop(targets);
+
+        // The durable record names the new bases, so no start needs their `NAME.ckpt` again.
         for (store, _) in &listing.listed {
             store.forget_ckpt()?;
         }

@@ -1,8 +1,9 @@
 //! Parts of the files `NAME.sum` in memory, so that reading a page of a base takes one system call.
 //! All databases of a node share a fixed number of slots. A block replaces the one in its slot.
 //!
-//! *Invariant*: a cached hash can only accept a page. What does not match it is compared with the
-//! file. A database takes a new [`Edition`] before it reads the pages that a fold has written.
+//! *Invariant*: a cached hash never rejects a page. A page that does not match it is compared with
+//! the hash in the file. A database takes a new [`Edition`] before it reads the pages that a
+//! checkpoint has written.
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,12 +20,13 @@ const BLOCK_PAGES: u32 = 256;
 /// Together at most 16 MiB, which are the hashes of 4 GiB.
 const SLOTS: usize = 4096;
 
-/// Names one state of one database's hashes. No other state of this node gets the same number.
+/// Cache key of one database's hashes, unique on this node. A new one invalidates its cached
+/// blocks.
 pub(super) type Edition = u64;
 
 pub(super) struct HashCache {
     slots: Box<[RwLock<Option<Box<Block>>>]>,
-    /// Only so many slots are filled.
+    /// Number of slots in use. A node with little memory uses fewer than [`SLOTS`].
     slots_used: AtomicU64,
     editions: AtomicU64,
 }

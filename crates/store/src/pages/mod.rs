@@ -2,15 +2,17 @@
 //! overlay of newer page images in memory. A delta turns one version into the next. ARCHITECTURE.md
 //! defines these words.
 //!
-//! - `page`, `delta`: a page, and a transaction's changes from their making to their application.
-//! - `position`: the version of a database and its place in the log.
+//! - `page`, `delta`: a page, and a transaction's changes from the commit on the leader until they
+//!   are applied.
+//! - `position`: the version of a database and its log position.
 //! - `base_file`, `base`: the database file with its page hashes, open only while it is used.
 //! - `hash_cache`, `read_ahead`: save system calls of reads from the base.
 //! - `overlay`, `spill`: page images in memory, and temporary files for images that do not fit.
-//! - `recent`: which pages have changed since a version, for replicas.
+//! - `recent`: which pages have changed since a version, for embedded replicas.
 //! - `store`: one database.
 //! - `catalog`, `changes`, `node_wide`: all databases, their renames and drops, shared resources.
-//! - `checkpoint`, `overlap`: copy applied pages into the base files, for several databases at once.
+//! - `checkpoint`, `overlap`: copy applied pages into the base files, for several databases at
+//!   once.
 //! - `transfer`: sends, receives and installs copies of databases.
 //!
 //! The page store depends neither on SQLite's calls nor on Raft.

@@ -4,8 +4,8 @@
 //! newest entry at or below its version. If there is no such entry, the reader uses the base.
 //!
 //! One entry of a chain may be a *mark* instead of an image. A reader that finds the mark uses the
-//! base. A fold leaves a mark when it copies a page into the base while an older reader still needs
-//! an older image. Without the mark, newer readers would find that older image.
+//! base. A checkpoint leaves a mark when it copies a page into the base while an older reader still
+//! needs an older image. Without the mark, newer readers would find that older image.
 //!
 //! *Invariant*: versions ascend in a chain. A chain has at most one mark, which is never the first
 //! entry. An image that a snapshot still uses is never dropped.
@@ -46,7 +46,7 @@ pub(crate) struct Overlay {
     chains: PageMap<Chain>,
     base_version: u64,
     held: Held,
-    /// Number of images at or below the base's version, counted at the last fold.
+    /// Number of images at or below the base's version, counted at the last checkpoint.
     below_base: Held,
     stamps: Stamps,
 }
@@ -112,8 +112,8 @@ impl Overlay {
     }
 
     /// Returns the number of images that are newer than the base: `held` minus `below_base`. The
-    /// result may be too low until the next fold. The reason is that `push` can drop an old image,
-    /// which lowers `held` at once, while only a fold updates `below_base`.
+    /// result may be too low until the next checkpoint. The reason is that `push` can drop an old
+    /// image, which lowers `held` at once, while only a checkpoint updates `below_base`.
     pub(crate) fn above_base(&self) -> Held {
         let (all, below) = (self.held, self.below_base);
         let spilled = all.spilled.saturating_sub(below.spilled);
@@ -148,7 +148,7 @@ impl Overlay {
         versions.iter().any(|version| self.find(page, *version).is_none())
     }
 
-    /// Keeps the base's content of `page` as an image, before a fold replaces it.
+    /// Keeps the base's content of `page` as an image, before a checkpoint replaces it.
     pub(crate) fn preserve(&mut self, page: PageNo, image: Image) {
         self.held.add(&image);
         let chain = self.chains.entry(page).or_default();
@@ -185,7 +185,7 @@ impl Overlay {
         pages
     }
 
-    /// Notes that the base is now at `version` with `page_count` pages. Drops the images that the
+    /// Records that the base is now at `version` with `page_count` pages. Drops the images that the
     /// base contains, except those that readers at the versions in `keep` (ascending) still need.
     pub(crate) fn folded(&mut self, version: u64, page_count: u32, keep: &[u64]) {
         let before = std::mem::replace(&mut self.base_version, version);
@@ -193,10 +193,10 @@ impl Overlay {
         let (mut held, mut below) = (Held::default(), Held::default());
         self.chains.retain(|page, chain| {
             let mut prefix = chain.partition_point(|(at, _)| *at <= version);
-            let folded = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
-            folded.inspect(|last| self.stamps.note(*page, chain[*last].0));
-            if folded.is_some() || *page > page_count {
-                // The fold has overwritten or cut off this page, so an old mark is wrong now.
+            let written = prefix.checked_sub(1).filter(|last| chain[*last].0 > before);
+            written.inspect(|last| self.stamps.note(*page, chain[*last].0));
+            if written.is_some() || *page > page_count {
+                // The checkpoint has overwritten or cut off this page, so an old mark is wrong now.
                 // Readers that need the former content have already got an image from `preserve`.
                 let former = chain.iter().position(|(_, image)| image.is_none());
                 if let Some(mark) = former {
@@ -204,7 +204,7 @@ impl Overlay {
                     prefix -= 1;
                 }
             }
-            if folded.is_some() && *page <= page_count {
+            if written.is_some() && *page <= page_count {
                 chain[prefix - 1].1 = None;
             }
             prune(chain, prefix, older);
@@ -306,10 +306,10 @@ mod tests {
         assert_eq!((seen(&overlay, 5), overlay.held().total()), (Some(2), 1));
     }
 
-    /// An image is kept for an old reader. Readers of newer versions must still get the folded
-    /// page.
+    /// An image is kept for an old reader. Readers of newer versions must still get the page from
+    /// the base.
     #[test]
-    fn an_old_image_never_hides_the_folded_page() {
+    fn an_old_image_never_hides_the_page_in_the_base() {
         let mut overlay = Overlay::new(0);
         overlay.push(1, 3, image(3), &[3]);
         overlay.push(1, 8, image(8), &[3]);
@@ -334,9 +334,9 @@ mod tests {
         overlay.folded(6, 1, &[5]);
         assert_eq!((seen(&overlay, 5), seen(&overlay, 6)), (Some(4), None));
     }
-    /// Before a fold overwrites a page of the base, the page is saved for the readers that use it.
-    /// Here the base is at version 10, and readers are at versions 7 and 10. Both must get the
-    /// saved page. Both must get the saved page, and not the changing base.
+    /// Before a checkpoint overwrites a page of the base, the page is saved for the readers that
+    /// use it. Here the base is at version 10, and readers are at versions 7 and 10. Both must get
+    /// the saved page, and not the changing base.
     #[test]
     fn the_base_is_preserved_for_readers_on_both_sides_of_it() {
         let mut overlay = Overlay::new(4);

@@ -1,5 +1,5 @@
 //! Positions of databases, and their encoding in files and messages. A *position* is a version of a
-//! database ([`Point`]) and the place in the log of the delta that made that version ([`Place`]).
+//! database ([`Point`]) and the log position of the delta that made that version ([`Place`]).
 //! `docs/format.md` describes the bytes.
 
 use bytes::BufMut as _;
@@ -24,7 +24,7 @@ pub struct Point {
     pub delta: DeltaId,
 }
 
-/// Place of a delta in the log.
+/// Position of a delta in the log.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
     pub index: u64,
@@ -32,16 +32,16 @@ pub struct Place {
     pub ordinal: u32,
 }
 
-/// Position of a base file, as the checkpoint record contains it.
+/// Position of a database: of its base in the checkpoint record, or of a copy in a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Folded {
     pub point: Point,
-    /// Place in the log of the delta that made this version.
+    /// Log position of the delta that made this version.
     pub place: Place,
 }
 
 impl Folded {
-    /// Appends version, page count, digest, delta id and place in the log.
+    /// Appends version, page count, digest, delta id and log position.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let Folded { point, place } = self;
         out.extend_from_slice(&point.version.to_le_bytes());
@@ -73,7 +73,7 @@ pub struct DatabaseDescription {
     pub name: DatabaseName,
     /// In bytes.
     pub page_size: usize,
-    /// Version, and the place in the log of the delta that made it.
+    /// Version, and the log position of the delta that made it.
     pub folded: Folded,
 }
 

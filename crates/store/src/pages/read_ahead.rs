@@ -1,7 +1,8 @@
-//! Reads several pages of a base with one system call, for a reader that goes through them in order.
+//! Reads several pages of a base with one system call, for a reader that goes through them in
+//! order.
 //!
-//! *Invariant*: a page that was read ahead is served only if it has the hash that its reader expects
-//! then. So a fold need not tell anyone that these bytes are old.
+//! *Invariant*: a page that was read ahead is served only if it has the hash that its reader
+//! expects then. So a checkpoint need not invalidate these bytes.
 
 use std::io;
 
@@ -15,7 +16,8 @@ const WINDOW_BYTES: usize = 64 << 10;
 /// A scan of a table skips the pages that its indexes have taken in between.
 const STEP_PAGES_MAX: PageNo = 8;
 
-/// After this many steps forward, the reader is taken to scan. A search in a small database has fewer.
+/// After this many steps forward, the reader is taken to scan. A search in a small database has
+/// fewer.
 const STEPS_OF_SCAN: u32 = 8;
 
 /// What one reader has read ahead. It has no memory until that reader scans.

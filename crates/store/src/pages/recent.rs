@@ -1,7 +1,8 @@
-//! What a database remembers of its recent versions, so that a replica gets only the pages that it
-//! lacks. It is kept in memory only. After a start, it begins at the base.
+//! What a database remembers of its recent versions, so that an embedded replica gets only the
+//! pages that it lacks. It is kept in memory only. After a start, it begins at the base.
 //!
-//! *Invariant*: both parts grow with the database, not with the number of its commits.
+//! *Invariant*: the digests and the page versions grow with the database, not with the number of
+//! its commits.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,7 +20,7 @@ const DIGESTS_PER_PAGE: usize = 16;
 pub(super) struct Digests(VecDeque<u64>);
 
 impl Digests {
-    /// Notes that the applied version moves on from `left`.
+    /// Records that the applied version moves on from `left`.
     #[inline]
     pub(super) fn push(&mut self, left: &Point) {
         let max = (left.page_count as usize + 1).saturating_mul(DIGESTS_PER_PAGE);
@@ -60,7 +61,7 @@ impl Stamps {
         }
     }
 
-    /// Must follow the notes of a fold to `version`. A full table starts again.
+    /// Empties a full table. Called after a checkpoint to `version` has recorded its pages.
     pub(super) fn make_room(&mut self, version: u64) {
         if self.versions.len() >= ENTRIES_MAX {
             *self = Stamps::new(version);

@@ -4,8 +4,9 @@
 //!
 //! These files need not survive a crash: their data is in the log, or can be computed again.
 //!
-//! Each file takes a file descriptor until its last page is folded. So all databases share the
-//! files ([`SharedSpill`]), and only a large transaction or delta gets one of its own.
+//! Each file takes a file descriptor until a checkpoint has written its last page back. So all
+//! databases share the files ([`SharedSpill`]), and only a large transaction or delta gets one of
+//! its own.
 //!
 //! *Invariant*: the node's [`SpillSpace`] counts all bytes before they are appended to a file. When
 //! a file is dropped, its bytes are subtracted from that count.
@@ -44,10 +45,11 @@ pub struct SpillSpace {
     heap_bytes_max: AtomicUsize,
     /// Bytes of pending deltas, over all databases.
     ahead_bytes: AtomicUsize,
-    /// Files for images that wait for their fold.
+    /// Files for images that wait for their checkpoint.
     waiting: SharedSpill,
-    /// Files for pages that a fold has overwritten and that older snapshots still read. They are
-    /// apart from `waiting`, so that a long reader does not keep the files of folded images.
+    /// Files for pages that a checkpoint has overwritten and that older snapshots still read. They
+    /// are apart from `waiting`, so that a long reader does not keep the files of images that the
+    /// base has.
     preserved: SharedSpill,
 }
 
@@ -78,7 +80,7 @@ impl Drop for HeapPage {
     }
 }
 
-/// Counts pages in `heap_bytes` that the borrower holds in a form of its own, until it is dropped.
+/// Counts memory in `heap_bytes` for pages that are held outside of the store, until it is dropped.
 pub struct HeapLoan {
     bytes: usize,
     space: Arc<SpillSpace>,
@@ -193,7 +195,7 @@ impl SpillSpace {
         self.ahead_bytes.load(Ordering::Relaxed)
     }
 
-    /// Stores an image that must not be refused, until its fold.
+    /// Stores an image that must not be refused, until its checkpoint.
     pub(crate) fn keep_waiting(self: &Arc<Self>, content: &[u8]) -> Body {
         self.waiting.keep(self, content)
     }

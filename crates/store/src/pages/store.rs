@@ -3,7 +3,7 @@
 //! - *freeze and publish* (`freeze.rs`): a transaction on the leader makes a new head.
 //! - *apply* (`apply.rs`): Raft committed a delta, and applied moves up.
 //! - *rewind*: everything above applied is dropped.
-//! - *fold* (`fold.rs`): the base moves up.
+//! - *checkpoint* (`checkpoint/database.rs`): the base moves up.
 //!
 //! Locks are always taken in this order: stage, publish permit, overlay, state. The *stage*
 //! collects a large delta that arrives in several log entries (*parts*). The *publish permit*
@@ -256,12 +256,12 @@ pub struct Store {
     pub(super) state: Mutex<State>,
     /// Copy of the state's epoch, readable without the lock.
     epoch: AtomicU64,
-    /// Incremented before and after a fold copies pages into the base. A reader compares two values
-    /// to find out if a fold ran during its read.
+    /// Incremented before and after a checkpoint copies pages into the base. A reader compares two
+    /// values to find out if a checkpoint ran during its read.
     pub(super) fold_count: AtomicU64,
-    /// Under this edition, the node caches the hashes of the base.
+    /// Key of the base's hashes in the node's cache (`hash_cache.rs`).
     pub(super) hash_edition: AtomicU64,
-    /// True while only some pages of a fold are in the base.
+    /// True while only some pages of a checkpoint are in the base.
     pub(super) half_copied: AtomicBool,
     /// True when the checkpoint file `NAME.ckpt` may exist. True at first, because an earlier
     /// process may have left the file.
@@ -380,7 +380,7 @@ impl Store {
         self.state.lock().head
     }
 
-    /// Returns the place in the log of the delta that made the applied version.
+    /// Returns the log position of the delta that made the applied version.
     pub fn place(&self) -> Place {
         self.state.lock().place
     }
@@ -446,7 +446,7 @@ impl Store {
         self.node.spill.node_end()
     }
 
-    /// True when a fold would move the base.
+    /// True when a checkpoint would move the base.
     pub fn is_dirty(&self) -> bool {
         let state = self.state.lock();
         state.base.version != state.applied.version

@@ -1,5 +1,5 @@
 //! A model of the rules in [`crate::raft::trust`], with several copies and changing voters. No
-//! member remembers another one's promises here.
+//! member remembers another one's high-water mark here.
 //!
 //! Node 0 leads at first. A restore takes a node back to any shorter log. It may not remove the
 //! last copy of a committed entry from a set of voters that has committed the entry. Nor may all
@@ -28,7 +28,7 @@ struct Bounds {
     goal: u8,
 }
 
-/// Rule that an unsure node leaves out.
+/// Rule that an unverified node leaves out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flaw {
     AcknowledgesEarly,
@@ -230,7 +230,7 @@ impl World {
         Ok(self.done.all().iter().enumerate().all(survives) && is_term_known)
     }
 
-    /// Lets the unsure node `i` hear the nodes `heard`, which include itself.
+    /// Lets the unverified node `i` hear the nodes `heard`, which include itself.
     fn ask(&mut self, i: usize, heard: u8, flaw: Option<Flaw>) -> Step {
         let own = self.nodes[i];
         if own.certainty != Certainty::Unsure || heard & 1 << i == 0 {
@@ -300,7 +300,7 @@ const FIXED: Bounds = Bounds { restores: 2, terms: 3, entries: 3, goal: FIRST_VO
 /// Node 3 replaces node 1.
 const REPLACED: Bounds = Bounds { restores: 2, terms: 2, entries: 4, goal: 0b1101 };
 
-/// Node 1 loses its vote, as a silent member does.
+/// Node 1 loses its vote, as a recovering member does.
 const REMOVED: Bounds = Bounds { restores: 2, terms: 3, entries: 4, goal: 0b0101 };
 
 /// An older copy and a member that was down must not elect a leader. Neither remembers the writes
@@ -315,7 +315,7 @@ fn copies_that_hear_all_voters_lose_nothing() {
 }
 
 #[test]
-fn each_rule_of_an_unsure_node_is_needed() {
+fn each_rule_of_an_unverified_node_is_needed() {
     for (flaw, bounds) in [
         (Flaw::AcknowledgesEarly, FIXED),
         (Flaw::CampaignsEarly, FIXED),

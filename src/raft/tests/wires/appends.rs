@@ -4,8 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn appends_flow_without_waiting_and_answers_come_in_order() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
-    *door.held.lock() = Some(Vec::new());
+    let (handler, fake_raft, _) = handler(2, CLUSTER, true);
+    *fake_raft.held.lock() = Some(Vec::new());
     let pipes = Pipes::to(&handler);
     let (mut client, room) = client(&pipes);
     let input = stream::iter((1..=200u64).map(|index| append_of(index, 3000)));
@@ -14,12 +14,12 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
     while next <= 200 {
         // The test answers no append until 64 are in flight, which is the limit, or all are sent.
         let due = (next + 63).min(200) as usize;
-        while door.handed.lock().len() < due {
+        while fake_raft.handed.lock().len() < due {
             let _ = tokio::time::timeout(Duration::from_millis(1), answers.next()).await;
         }
         tokio::task::yield_now().await;
-        assert_eq!(door.handed.lock().len(), due);
-        let held: Vec<_> = door.held.lock().as_mut().unwrap().drain(..).collect();
+        assert_eq!(fake_raft.handed.lock().len(), due);
+        let held: Vec<_> = fake_raft.held.lock().as_mut().unwrap().drain(..).collect();
         // The last append is answered first, but the client gets the answers in order.
         let count = held.len() as u64;
         for tell in held.into_iter().rev() {
@@ -32,7 +32,7 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
         }
     }
     assert!(answers.next().await.is_none());
-    assert_eq!(*door.handed.lock(), (1..=200).collect::<Vec<u64>>());
+    assert_eq!(*fake_raft.handed.lock(), (1..=200).collect::<Vec<u64>>());
     assert_eq!(room.load(Ordering::SeqCst), 4_321_000);
 }
 
@@ -40,44 +40,44 @@ async fn appends_flow_without_waiting_and_answers_come_in_order() {
 /// that its next start needs.
 #[tokio::test(start_paused = true)]
 async fn a_full_disk_takes_one_append_at_a_time() {
-    let (handler, door, hooks) = handler(2, CLUSTER, true);
+    let (handler, fake_raft, hooks) = handler(2, CLUSTER, true);
     hooks.is_full.store(true, Ordering::SeqCst);
-    *door.held.lock() = Some(Vec::new());
+    *fake_raft.held.lock() = Some(Vec::new());
     let (mut client, _) = client(&Pipes::to(&handler));
     let input = stream::iter((1..=5).map(|index| append_of(index, 10)));
     let mut answers = Box::pin(client.session(input).await.unwrap());
     assert!(tokio::time::timeout(Duration::from_secs(1), answers.next()).await.is_err());
-    assert_eq!(*door.handed.lock(), [1]);
+    assert_eq!(*fake_raft.handed.lock(), [1]);
 }
 
 /// A newer member sends an unknown command. In the log it could not be applied, and would make the
 /// node exit at each start.
 #[tokio::test]
 async fn an_unknown_command_does_not_come_into_the_log() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
+    let (handler, fake_raft, _) = handler(2, CLUSTER, true);
     let (mut client, _) = client(&Pipes::to(&handler));
     let mut strange = append_of(1, 3000);
     strange.entries[0].payload = openraft::EntryPayload::Normal(Command(UNKNOWN.into()));
     let mut answers = Box::pin(client.session(stream::iter([strange])).await.unwrap());
     assert!(matches!(answers.next().await, None | Some(Err(_))));
-    assert!(door.handed.lock().is_empty());
+    assert!(fake_raft.handed.lock().is_empty());
     assert!(handler.refused.lock().contains("start a newer quire here"));
 }
 
 #[tokio::test]
 async fn a_dropped_session_leaves_the_connection_usable() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
+    let (handler, fake_raft, _) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
     let (mut client, _) = client(&pipes);
     for round in 0..20u64 {
-        *door.held.lock() = Some(Vec::new());
+        *fake_raft.held.lock() = Some(Vec::new());
         {
             let input = stream::iter((1..=3).map(|index| append_of(round * 10 + index, 10)));
             let mut answers = Box::pin(client.session(input).await.unwrap());
             let cut = Duration::from_millis(5);
             assert!(tokio::time::timeout(cut, answers.next()).await.is_err());
         }
-        if let Some(held) = door.held.lock().take() {
+        if let Some(held) = fake_raft.held.lock().take() {
             held.into_iter().for_each(|tell| tell.send(AppendAnswer::Conflict).unwrap());
         }
         let input = stream::iter([append_of(round * 10 + 9, 10)]);
@@ -123,7 +123,7 @@ async fn only_small_requests_to_a_peer_behind_the_commit_cause_a_pause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_commit_of_a_write_after_a_quiet_time_is_reported_at_once() {
+async fn the_commit_of_a_write_after_an_idle_time_is_reported_at_once() {
     for (quiet, lingers) in [(0, true), (10, false)] {
         let (handler, ..) = handler(2, CLUSTER, true);
         let (mut client, _) = client(&Pipes::to(&handler));
@@ -171,8 +171,8 @@ async fn a_session_ends_when_its_entries_are_purged() {
 #[tokio::test(start_paused = true)]
 async fn a_large_append_gets_more_time() {
     for (bytes, seconds) in [(10, 3), (1 << 20, 19)] {
-        let (handler, door, _) = handler(2, CLUSTER, true);
-        *door.held.lock() = Some(Vec::new());
+        let (handler, fake_raft, _) = handler(2, CLUSTER, true);
+        *fake_raft.held.lock() = Some(Vec::new());
         let (mut client, _) = client(&Pipes::to(&handler));
         let begun = tokio::time::Instant::now();
         let answers = client.session(stream::iter([append_of(5, bytes)])).await.unwrap();
@@ -183,24 +183,24 @@ async fn a_large_append_gets_more_time() {
 
 #[tokio::test]
 async fn a_conflict_ends_the_session() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
-    *door.held.lock() = Some(Vec::new());
+    let (handler, fake_raft, _) = handler(2, CLUSTER, true);
+    *fake_raft.held.lock() = Some(Vec::new());
     let pipes = Pipes::to(&handler);
     let (mut client, _) = client(&pipes);
     let input = stream::iter((5..=6).map(|index| append_of(index, 10)));
     let mut answers = Box::pin(client.session(input).await.unwrap());
     let cut = Duration::from_millis(5);
     assert!(tokio::time::timeout(cut, answers.next()).await.is_err());
-    let tell = door.held.lock().as_mut().unwrap().remove(0);
+    let tell = fake_raft.held.lock().as_mut().unwrap().remove(0);
     tell.send(AppendAnswer::Conflict).unwrap();
     assert!(answers.next().await.unwrap().unwrap().is_err());
     assert!(answers.next().await.is_none());
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_silent_peer_is_given_up() {
-    let (handler, door, _) = handler(2, CLUSTER, true);
-    *door.held.lock() = Some(Vec::new());
+async fn an_unresponsive_peer_is_given_up() {
+    let (handler, fake_raft, _) = handler(2, CLUSTER, true);
+    *fake_raft.held.lock() = Some(Vec::new());
     let pipes = Pipes::to(&handler);
     let (mut client, _) = client(&pipes);
     let started = tokio::time::Instant::now();

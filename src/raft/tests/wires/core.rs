@@ -13,9 +13,9 @@ use crate::raft::log_store::LogStore;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Starts openraft as node `id`, with a lease that outlasts the test. Its peer is a [`Door`].
-async fn start(id: u64, disk: &FakeDisk) -> (RaftOf<Toy>, Arc<Door>) {
-    let (handler, door, _) = handler(3 - id, CLUSTER, true);
+/// Starts openraft as node `id`, with a lease that outlasts the test. Its peer is a [`FakeRaft`].
+async fn start(id: u64, disk: &FakeDisk) -> (RaftOf<Toy>, Arc<FakeRaft>) {
+    let (handler, fake_raft, _) = handler(3 - id, CLUSTER, true);
     let timeouts = RaftTimeouts {
         heartbeat: Duration::from_millis(10),
         election_min: 10 * PATIENCE,
@@ -27,7 +27,7 @@ async fn start(id: u64, disk: &FakeDisk) -> (RaftOf<Toy>, Arc<Door>) {
     let log = Log::open(Arc::new(disk.clone()), Executor::Threads, LogOptions::default());
     let store = LogStore::new(log.unwrap(), Executor::Threads);
     let config = Arc::new(raft_config(&timeouts).unwrap());
-    (RaftOf::new(id, config, network, store, Toy::default()).await.unwrap(), door)
+    (RaftOf::new(id, config, network, store, Toy::default()).await.unwrap(), fake_raft)
 }
 
 async fn until(mut holds: impl FnMut() -> bool) {
@@ -46,11 +46,11 @@ fn first_append() -> AppendRequest {
     AppendRequest { prev_log_id: None, entries, ..append_of(1, 0) }
 }
 
-/// A follower restarts without entries that it has acknowledged. A heartbeat finds that out, while a
-/// success from before the restart is on its way. That success must commit nothing.
+/// A follower restarts without entries that it has acknowledged. A heartbeat finds that out, while
+/// a success from before the restart is on its way. That success must commit nothing.
 #[tokio::test]
 async fn answers_from_before_a_reversion_do_not_count() {
-    let (raft, door) = start(1, &FakeDisk::unrecorded()).await;
+    let (raft, fake_raft) = start(1, &FakeDisk::unrecorded()).await;
     let members = BTreeMap::from([1, 2].map(|id| (id, Peer::spare("pipe"))));
     raft.initialize(members).await.unwrap();
     let metrics = || raft.metrics().borrow_watched().clone();
@@ -58,34 +58,35 @@ async fn answers_from_before_a_reversion_do_not_count() {
     let committed = || metrics().cluster_committed.map(|id| id.index);
     until(|| committed() == Some(1) && metrics().last_quorum_acked.is_some()).await;
     // Earlier heartbeats name no entry, so they cannot conflict.
-    door.handed.lock().clear();
-    until(|| door.handed.lock().len() > 3).await;
+    fake_raft.handed.lock().clear();
+    until(|| fake_raft.handed.lock().len() > 3).await;
 
     // A heartbeat and an entry wait for their answers. `handed` has the index 0 for a heartbeat.
-    let firsts = door.firsts.load(Ordering::SeqCst);
-    door.handed.lock().clear();
-    *door.held.lock() = Some(Vec::new());
-    until(|| !door.handed.lock().is_empty()).await;
+    let firsts = fake_raft.firsts.load(Ordering::SeqCst);
+    fake_raft.handed.lock().clear();
+    *fake_raft.held.lock() = Some(Vec::new());
+    until(|| !fake_raft.handed.lock().is_empty()).await;
     raft.write(Command(Bytes::from_static(b"lost"))).await.unwrap();
-    until(|| door.handed.lock().contains(&2)).await;
+    until(|| fake_raft.handed.lock().contains(&2)).await;
     // The report of the last commit may be among them. It precedes the entry on its connection.
-    let handed = std::mem::take(&mut *door.handed.lock());
-    let held = door.held.lock().replace(Vec::new()).unwrap();
+    let handed = std::mem::take(&mut *fake_raft.handed.lock());
+    let held = fake_raft.held.lock().replace(Vec::new()).unwrap();
     let (late, empty): (Vec<_>, Vec<_>) = held.into_iter().zip(handed).partition(|it| it.1 == 2);
     empty.into_iter().for_each(|(tell, _)| drop(tell.send(AppendAnswer::Conflict)));
     until(|| matched().is_none()).await;
     late.into_iter().for_each(|(tell, _)| drop(tell.send(AppendAnswer::Success)));
 
     // The leader has read that success when it searches the follower's log from the beginning.
-    until(|| door.firsts.load(Ordering::SeqCst) > firsts).await;
+    until(|| fake_raft.firsts.load(Ordering::SeqCst) > firsts).await;
     assert_eq!((matched(), committed()), (None, Some(1)));
     raft.shutdown().await.unwrap();
 }
 
-/// A voter lacks the last entry of a long log. The new leader must continue there, without a search.
+/// A voter lacks the last entry of a long log. The new leader must continue there, without a
+/// search.
 #[tokio::test]
 async fn a_new_leader_continues_at_the_end_of_its_voters_log() {
-    let (raft, door) = start(1, &FakeDisk::unrecorded()).await;
+    let (raft, fake_raft) = start(1, &FakeDisk::unrecorded()).await;
     let members = BTreeMap::from([1, 2].map(|id| (id, Peer::spare("pipe"))));
     let mut log = first_append();
     log.vote = raft_vote(Vote { term: 1, node: 2, committed: true });
@@ -93,10 +94,10 @@ async fn a_new_leader_continues_at_the_end_of_its_voters_log() {
     log.entries.extend((1..=1000).flat_map(|index| append_of(index, 10).entries));
     PeerRaft::append(&raft, log).await.unwrap();
 
-    *door.log_end.lock() = Some(999);
+    *fake_raft.log_end.lock() = Some(999);
     raft.trigger().elect(false).await.unwrap();
     until(|| raft.metrics().borrow_watched().cluster_committed.is_some()).await;
-    let mut first_entries = door.handed.lock().clone();
+    let mut first_entries = fake_raft.handed.lock().clone();
     first_entries.retain(|index| *index > 0);
     assert_eq!(first_entries, [1001, 1000]);
     raft.shutdown().await.unwrap();

@@ -20,9 +20,9 @@ async fn who_is_not_admitted_hears_why() {
     }
     let (outsider, ..) = handler(2, 0, true);
     let dialer: Arc<dyn Dial> = Pipes::to(&outsider);
-    let stranger = Identity::new(1, CLUSTER + 5);
-    stranger.learn(&[listed(2, Role::Spare)]);
-    let refused = connect(&dialer, &stranger, 2, "pipe", Channel::Append).await;
+    let non_member = Identity::new(1, CLUSTER + 5);
+    non_member.learn(&[listed(2, Role::Spare)]);
+    let refused = connect(&dialer, &non_member, 2, "pipe", Channel::Append).await;
     assert!(refused.err().unwrap().to_string().contains("not asked to join"));
 }
 
@@ -41,7 +41,7 @@ fn member_knowing(id: u64, role: Role) -> Arc<Identity> {
 /// does. A node that is listed as a voter never joins this way.
 #[tokio::test]
 async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
-    let (handler, door, _) = handler(2, 0, true);
+    let (handler, fake_raft, _) = handler(2, 0, true);
     let pipes = Pipes::to(&handler);
     let dialer: Arc<dyn Dial> = pipes.clone();
     let voter = member_knowing(2, Role::Voter);
@@ -70,7 +70,7 @@ async fn a_node_without_a_cluster_neither_votes_nor_joins_as_a_voter() {
     assert!(connect(&dialer, &spare, 2, "pipe", Channel::Append).await.is_ok());
     assert_eq!(handler.identity.cluster(), CLUSTER);
     assert!(connect(&dialer, &voter, 2, "pipe", Channel::Requests).await.is_ok(), "it votes now");
-    assert!(door.handed.lock().is_empty());
+    assert!(fake_raft.handed.lock().is_empty());
 }
 
 fn calls(pipes: &Arc<Pipes>) -> CallClient {
@@ -141,7 +141,7 @@ async fn a_restarted_node_takes_no_part_in_elections() {
 
 /// Any computer may reach the port. A vote in the highest possible term would make every node exit.
 #[tokio::test]
-async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
+async fn non_members_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let ask = |term| {
         let vote = raft_vote(Vote { term, node: 1, committed: false });
         PeerRequest::Vote(VoteRequest::new(vote, None))
@@ -149,8 +149,8 @@ async fn strangers_ask_for_no_votes_and_no_term_comes_from_nowhere() {
     let limit = Duration::from_secs(5);
     let (handler, ..) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
-    let stranger = CallClient::new(pipes.clone(), Identity::new(9, 0), 2, "pipe".to_owned());
-    let answer = stranger.ask(ask(1), limit).await;
+    let non_member = CallClient::new(pipes.clone(), Identity::new(9, 0), 2, "pipe".to_owned());
+    let answer = non_member.ask(ask(1), limit).await;
     assert!(matches!(answer, Err(CallError::Lost)), "{answer:?}");
 
     let log = Log::open(Arc::new(FakeDisk::unrecorded()), Executor::Threads, LogOptions::default());

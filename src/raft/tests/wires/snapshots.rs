@@ -73,12 +73,12 @@ async fn transfer(pipes: &Arc<Pipes>, source: &Arc<Source>) -> Result<RaftVote, 
 
 #[tokio::test]
 async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
-    let (handler, door, hooks) = handler(2, CLUSTER, true);
+    let (handler, fake_raft, hooks) = handler(2, CLUSTER, true);
     let pipes = Pipes::to(&handler);
     let source = source(b"about");
     *pipes.cut_after.lock() = Some(3 << 20);
     assert!(transfer(&pipes, &source).await.is_err(), "cut in the middle");
-    assert!(door.installed.lock().is_none());
+    assert!(fake_raft.installed.lock().is_none());
     let first = hooks.received.load(Ordering::SeqCst);
     assert!((1000..9041).contains(&first), "{first}");
 
@@ -94,13 +94,13 @@ async fn a_snapshot_goes_over_and_goes_on_after_a_cut() {
             expected.extend(page(database.id, number, database.page_bytes));
         }
     }
-    assert!(door.installed.lock().take().unwrap() == expected);
+    assert!(fake_raft.installed.lock().take().unwrap() == expected);
 
     // A follower that has all pages gets none.
     let before = source.reads.load(Ordering::SeqCst);
     transfer(&pipes, &source).await.unwrap();
     assert_eq!(source.reads.load(Ordering::SeqCst), before);
-    assert!(door.installed.lock().take().unwrap() == expected);
+    assert!(fake_raft.installed.lock().take().unwrap() == expected);
 }
 
 #[tokio::test]
@@ -113,8 +113,8 @@ async fn a_receiver_that_refuses_says_why() {
 /// The receiver's last answer is lost. If the quorum needs that member, all writes wait as long as
 /// the leader does.
 #[tokio::test(start_paused = true)]
-async fn a_silent_receiver_of_a_snapshot_is_given_up_soon() {
-    let (near, _silent) = tokio::io::duplex(1 << 20);
+async fn an_unresponsive_receiver_of_a_snapshot_is_given_up_soon() {
+    let (near, _unresponsive) = tokio::io::duplex(1 << 20);
     let mut connection = PeerConnection::new(Box::new(near));
     let (vote, meta) = (append_of(1, 0).vote, SnapshotMeta::default());
     let sent = transfer::send(&mut connection, 1, &vote, meta, source(b""), Executor::Inline);

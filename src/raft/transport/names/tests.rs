@@ -14,7 +14,7 @@ const MOMENT: Duration = Duration::from_millis(10);
 
 const LIVE: &str = "127.0.0.1:9001";
 const ALSO_LIVE: &str = "127.0.0.2:9001";
-const SILENT: &str = "127.0.0.3:9001";
+const UNRESPONSIVE: &str = "127.0.0.3:9001";
 const CLOSED: &str = "127.0.0.4:9001";
 const NO_ROUTE: &str = "[::1]:9001";
 
@@ -44,7 +44,7 @@ impl Dial for World {
         *self.last_dialed.lock() = address.to_owned();
         Box::pin(async move {
             match address {
-                SILENT => std::future::pending().await,
+                UNRESPONSIVE => std::future::pending().await,
                 CLOSED => Err(io::ErrorKind::ConnectionRefused.into()),
                 NO_ROUTE => Err(io::ErrorKind::NetworkUnreachable.into()),
                 _ => Ok(Box::new(tokio::io::empty()) as Box<dyn Stream>),
@@ -69,7 +69,7 @@ async fn connects_at_once(dialer: &NamedDial) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_was_never_dialed_is_reached_at_once_also_after_a_move() {
-    let (world, dialer) = world_with(&[SILENT]);
+    let (world, dialer) = world_with(&[UNRESPONSIVE]);
     dialer.names.keep(&members());
     sleep(10 * UNUSED_MAX).await;
     *world.records.lock() = vec![LIVE];
@@ -105,7 +105,7 @@ async fn a_failed_lookup_is_reported_and_removes_no_address() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_address_is_used_one_lookup_after_a_dial() {
-    for before in [&[][..], &[SILENT], &[CLOSED], &[ALSO_LIVE]] {
+    for before in [&[][..], &[UNRESPONSIVE], &[CLOSED], &[ALSO_LIVE]] {
         let (world, dialer) = world_with(before);
         dialer.names.wait_for(&[NAME.to_owned()]).await;
         *world.records.lock() = vec![LIVE];
@@ -118,9 +118,9 @@ async fn a_new_address_is_used_one_lookup_after_a_dial() {
 
 #[tokio::test(start_paused = true)]
 async fn all_addresses_of_a_name_are_tried() {
-    let (world, dialer) = world_with(&[NO_ROUTE, SILENT, CLOSED, ALSO_LIVE, LIVE]);
+    let (world, dialer) = world_with(&[NO_ROUTE, UNRESPONSIVE, CLOSED, ALSO_LIVE, LIVE]);
     assert!(dialer.dial(NAME).await.is_ok());
-    assert!(connects_at_once(&dialer).await, "the silent address comes later now");
+    assert!(connects_at_once(&dialer).await, "the unresponsive address comes later now");
     assert_eq!(*world.last_dialed.lock(), ALSO_LIVE);
 
     dialer.names.note_not_admitted(NAME);

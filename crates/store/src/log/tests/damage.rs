@@ -106,7 +106,7 @@ fn more_damage_in_the_very_last_group_is_a_lost_end() {
         let disk = whole.cut(quire_fake_disk::Cut::Keep);
         disk.flip(&path, at, &[4, 4]).unwrap();
         assert!(matches!(try_open(&disk), Err(LogError::EndDamaged { .. })), "{at}");
-        // A node calls `forget_end` after it has become silent, or when an operator accepts the
+        // A node calls `forget_end` after it has begun recovering, or when an operator accepts the
         // loss.
         crate::log::forget_end(&disk).unwrap();
         let log = open(&disk);
@@ -167,7 +167,7 @@ fn a_damaged_entry_that_is_read_later_is_named() {
     assert_eq!(log.read(11, 12, 1000).unwrap(), entries(1, 11..12));
 }
 
-/// Flips bits, zeroes blocks, and copies blocks to other places. A log that opens shows only
+/// Flips bits, zeroes blocks, and copies blocks to other offsets. A log that opens shows only
 /// original entries. A flipped bit loses no entry. An overwritten block at the end of the log may
 /// lose the groups (the records of one sync) that it touches.
 #[test]

@@ -37,7 +37,7 @@ fn records() {
         let decoded = decode(&buf[at..], 2, 512 + at as u64).unwrap();
         assert_eq!((decoded.record, decoded.group), (record, 9));
         assert!(decode(&buf[at..], 3, 512 + at as u64).is_none(), "not of this segment");
-        assert!(decode(&buf[at..], 2, 520 + at as u64).is_none(), "not of this place");
+        assert!(decode(&buf[at..], 2, 520 + at as u64).is_none(), "not of this offset");
         at += decoded.bytes;
         assert_eq!(decoded.last_of_group, at == buf.len());
     }

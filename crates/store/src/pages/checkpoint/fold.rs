@@ -1,4 +1,4 @@
-//! The checkpoint of one database (fold): copies applied pages into the base file. The version to
+//! The checkpoint of one database: copies applied pages into the base file. The version to
 //! which the base moves is the *target*. While a version is *pinned*, the overlay keeps its page
 //! images.
 //!
@@ -46,15 +46,14 @@ const PAGE_HEADER_BYTES: usize = 4 + 16;
 /// Bytes between two progress messages while a starting node finishes a checkpoint.
 const REDO_PROGRESS_BYTES: u64 = 256 << 20;
 
-/// Pinned version to which a fold moves the base.
+/// Checkpoint of one database. Pins its target until it is dropped.
 pub(crate) struct Target {
     store: Arc<Store>,
     folded: Folded,
 }
 
 impl Target {
-    /// Carries out the fold up to and including step 4. Returns true if the base has reached the
-    /// target.
+    /// Carries out steps 1 to 4. Returns true if the base has reached the target.
     pub(crate) fn fold(&self) -> Result<bool, PagesError> {
         let base = self.store.fold(self).map_err(|error| match error {
             PagesError::Io(error) => {
@@ -96,7 +95,7 @@ pub(crate) fn temporary_path(name: &str) -> String {
 }
 
 impl Store {
-    /// Pins the applied version as the target of a fold.
+    /// Pins the applied version as the target of a checkpoint.
     pub(crate) fn fold_target(self: &Arc<Store>) -> Target {
         let mut state = self.state.lock();
         let point = if planted(Bug::FoldOfHead) { state.head } else { state.applied };
@@ -121,14 +120,17 @@ impl Store {
         assert!(is_applied || planted(Bug::FoldOfHead), "a checkpoint writes no pending page");
         let mut pages = self.overlay.read().newest_up_to(point.version);
         pages.retain(|(page, _)| *page <= point.page_count);
+
         // The base stays open and locked until all pages are copied.
         let base = self.base()?;
         // Takes the exclusive lock and releases it at once, as a test. If another program is
-        // reading the base, the fold then fails before it has written `NAME.ckpt`.
+        // reading the base, the checkpoint then fails before it has written `NAME.ckpt`.
         let free = base.lock(SqliteLock::Exclusive);
         base.lock(SqliteLock::Reserved)?;
         free?;
         base.allocate(point.page_count)?;
+
+        // The pages become durable in `NAME.ckpt` before the first one is overwritten in the base.
         if let Err(error) = self.write_ckpt(&target.folded, &pages) {
             // Frees the space, because the disk may be full.
             let _ = self.node.disk.remove(&temporary_path(self.stem().as_str()));
@@ -223,8 +225,8 @@ impl Store {
         Ok(written?)
     }
 
-    /// Copies old pages from the base into the overlay, before the fold overwrites them or cuts
-    /// them off. Copies only the pages that readers of versions below `point` still need.
+    /// Copies old pages from the base into the overlay, before the checkpoint overwrites them or
+    /// cuts them off. Copies only the pages that readers of versions below `point` still need.
     fn preserve_for_readers(
         &self,
         point: Point,
@@ -293,9 +295,9 @@ fn encode_header(id: DatabaseId, folded: &Folded, page_size: usize, count: usize
     out
 }
 
-/// Repeats a fold that a crash interrupted after its commit point. Returns the new position of the
-/// base. Returns `None` if this database has no usable `NAME.ckpt`, or if its base is already newer
-/// than that file.
+/// Repeats a checkpoint that a crash interrupted after its commit point. Returns the new position
+/// of the base. Returns `None` if this database has no usable `NAME.ckpt`, or if its base is
+/// already newer than that file.
 ///
 /// If only page contents in `NAME.ckpt` are damaged, the other pages are still copied. If the whole
 /// file is unusable, the base must still match the digest in `recorded`. Otherwise the function
@@ -331,7 +333,7 @@ pub(crate) fn redo(
     base.lock(SqliteLock::Exclusive)?;
     base.allocate(folded.point.page_count)?;
     written.copy_into(&base, name)?;
-    // A second attempt at this fold may have left the file, and no further fold may be due.
+    // A second attempt at this checkpoint may have left the file, and no further one may be due.
     remove(disk, &temporary_path(stem.as_str()))?;
     Ok(Some(folded))
 }
@@ -413,7 +415,10 @@ impl<'a> CheckpointFile<'a> {
             }
             let (page, hash) = self.page_header(at)?;
             if !(1..=page_count).contains(&page) {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "a page that is none"));
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "a checkpoint file names a page outside its database",
+                ));
             }
             read_exact_at(self.file, &mut content, self.place(at) + PAGE_HEADER_BYTES as u64)?;
             let is_whole = page_hash(page, &content) == hash;

@@ -1,4 +1,4 @@
-//! Steps of a checkpoint: `fold` copies applied pages into a base file, `record` stores the
+//! Steps of a checkpoint: `database` copies applied pages into one base file, `record` stores the
 //! versions of all base files, and `moves` renames and removes files.
 
 pub(super) mod fold;

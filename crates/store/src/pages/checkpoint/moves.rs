@@ -101,7 +101,8 @@ pub(crate) fn choose(
 }
 
 /// Returns the stems of the node's files in `databases/`. A crash can leave files of a database
-/// that no record lists yet. A lone `NAME.db` may be an operator's file, so it does not count.
+/// that no record lists yet. A `NAME.db` on its own may be an operator's file, so it does not
+/// count.
 pub(crate) fn stems_on(disk: &dyn Disk) -> io::Result<BTreeSet<DatabaseName>> {
     let stem = |file: &String| {
         let hidden = file.strip_suffix(".db").filter(|stem| stem.starts_with('_'));

@@ -69,7 +69,8 @@ struct Patch {
 }
 
 impl Store {
-    /// Applies a committed delta. `bytes` is the whole encoded delta, including `header`.
+    /// Applies a committed delta, unless the copy is damaged. `bytes` is the whole encoded delta,
+    /// including `header`.
     pub fn apply(
         &self,
         header: &DeltaHeader,
@@ -83,21 +84,27 @@ impl Store {
     }
 
     // ANCHOR: apply
-    /// Like [`Store::apply`], but also applies the delta while the copy is marked as damaged. A
-    /// repaired copy keeps that mark until it has caught up with the log through this method.
+    /// Applies a committed delta, on the leader and on followers. Nearly all calls come from
+    /// [`Store::apply`], which skips a damaged copy. Only a repair and a salvage call this
+    /// directly: a repaired copy counts as damaged until it has replayed the log.
     pub fn catch_up(
         &self,
         header: &DeltaHeader,
         bytes: &[u8],
         place: Place,
     ) -> Result<ApplyOutcome, PagesError> {
+        // A large delta whose parts have not all arrived was abandoned, because this one follows.
         *self.stage.lock() = None;
         if !self.fence(header) {
             return Ok(ApplyOutcome::Refused);
         }
+
+        // The node that made the delta has its pages already, as the oldest pending version.
         if self.advance_own(header.id, header.digest_after, place) {
             return Ok(ApplyOutcome::Applied);
         }
+
+        // Any other node drops its pending versions, if it has some, and patches the pages.
         self.rewind();
         let patched = || -> Result<(), PagesError> {
             let mut patch = self.begin_patch(header, limits::TRANSACTION_HEAP_BYTES_MAX)?;

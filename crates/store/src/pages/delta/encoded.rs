@@ -1,5 +1,5 @@
-//! An encoded delta on its way to Raft. A delta that is too large for one log entry, or for the node's
-//! memory, is split into parts, which are kept in a file.
+//! An encoded delta on its way to Raft. A delta that is too large for one log entry, or for the
+//! node's memory, is split into parts, which are kept in a file.
 //!
 //! Parts end between pages, so that each can be applied separately. The first part begins with the
 //! delta's header.

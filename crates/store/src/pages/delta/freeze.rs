@@ -128,6 +128,7 @@ impl Store {
         let stands: StillValid<'_> = &|| snapshot.check();
         let page_count = write.page_count;
         let numbers = write.page_numbers(before.page_count);
+
         let mut out = PagesWriter::new(self.spill());
         let mut images = Vec::with_capacity(numbers.len());
         let mut digest = before.digest;
@@ -148,6 +149,8 @@ impl Store {
             if page == 1 {
                 self.check_first_page(new, page_count)?;
             }
+
+            // The digest loses the old page's hash, and gains the new one's.
             if page <= before.page_count {
                 digest ^= match self.read_page(page, before.version, stands, &mut old) {
                     // The old page is damaged. Storing the whole new page repairs it.
@@ -171,12 +174,15 @@ impl Store {
             digest ^= hash;
             images.push((page, Image { body: body.clone(), hash }));
         }
+
+        // Pages that the transaction has cut off leave the digest.
         for page in page_count + 1..=before.page_count {
             digest ^= self.hash_of(page, before.version, stands)?;
         }
         if images.is_empty() && page_count == before.page_count {
             return Ok(None);
         }
+
         let pages = out.end()?;
         if matches!(pages, WrittenPages::Parts { .. }) {
             self.move_to_file(&mut images);

@@ -39,7 +39,7 @@ impl Store {
         PagesError::Damaged { database: self.name().to_string(), what }
     }
 
-    /// Notes that the fence refused a delta. This copy may differ from the other replicas.
+    /// Records that this copy may have diverged from the others, because the fence refused a delta.
     pub fn note_doubt(&self) {
         self.in_doubt.store(true, Ordering::Release);
         self.note_changed();
@@ -107,7 +107,7 @@ impl Store {
         self.state.lock().sequence = used;
     }
 
-    /// Notes that the files of another copy are about to replace the files of this copy.
+    /// Records that the files of another copy are about to replace the files of this copy.
     pub(in crate::pages) fn replace_base(&self) {
         self.base.replace();
     }

@@ -16,7 +16,7 @@ impl Store {
         self.name.read().clone()
     }
 
-    /// Returns the stem of the database's file names: see `moves.rs`.
+    /// Returns the name of the database's files without their extension: see `moves.rs`.
     pub(in crate::pages) fn stem(&self) -> DatabaseName {
         self.stem.lock().clone()
     }

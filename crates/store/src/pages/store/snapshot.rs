@@ -108,7 +108,7 @@ impl Store {
                 Some(hash) if ahead.read(&base, page, hash, out)? => BaseRead::Good(hash),
                 _ => base.read_expecting(page, expected, out)?,
             };
-            // A fold may have run during this read. Then the page may be newer or torn.
+            // A checkpoint may have run during this read. Then the page may be newer or torn.
             if self.fold_count.load(Ordering::Acquire) != before {
                 continue;
             }
@@ -127,7 +127,8 @@ impl Store {
         self.hash_edition.store(self.node.hashes.new_edition(), Ordering::Release);
     }
 
-    /// Like [`Store::read_page`], for bytes from `offset` on. Each transaction reads the header so.
+    /// Like [`Store::read_page`], for bytes from `offset` on. Each transaction reads SQLite's
+    /// header this way.
     fn read_part(
         &self,
         page: PageNo,
@@ -150,8 +151,8 @@ impl Store {
         copy(&whole)
     }
 
-    /// Reads a page from the base, ignoring the overlay. A fold calls this before it overwrites the
-    /// page, to keep the old content for readers of older versions.
+    /// Reads a page from the base, ignoring the overlay. A checkpoint calls this before it
+    /// overwrites the page, to keep the old content for readers of older versions.
     pub(in crate::pages) fn read_base(
         &self,
         page: PageNo,

@@ -1,4 +1,4 @@
-//! Cached hashes and reading ahead hide neither damage nor a fold.
+//! Cached hashes and reading ahead hide neither damage nor a checkpoint.
 
 use super::*;
 
@@ -65,7 +65,7 @@ fn a_scan_finds_damage_at_the_page_that_has_it() {
 }
 
 #[test]
-fn a_scan_follows_a_fold() {
+fn a_scan_follows_a_checkpoint() {
     let (mut script, store) = cached();
     let mut ahead = scan_to_page_19(&store);
     script.write("shop", &[(20, 5)], 300);

@@ -167,7 +167,7 @@ fn no_checkpoint_moves_kept_files_before_the_install() {
     }
 }
 
-/// The new store does not know the old one's readers, so its folds would change their pages.
+/// The new store does not know the old one's readers, so its checkpoints would change their pages.
 #[test]
 fn a_reader_of_a_kept_database_ends_with_the_install() {
     let (mut script, known) = script();

@@ -1,4 +1,4 @@
-//! Tests of many databases that change at the same time: open files, and overlapping folds.
+//! Tests of many databases that change at the same time: open files, and overlapping checkpoints.
 
 use std::time::{Duration, Instant};
 
@@ -127,7 +127,7 @@ fn the_syncs_of_a_checkpoint_overlap() {
 
 /// Returns a follower on a disk with overlapping syncs. Its next checkpoint changes four databases
 /// in place, and makes the files of a fifth.
-fn before_overlapping_folds() -> (Script, Member) {
+fn before_overlapping_checkpoints() -> (Script, Member) {
     let mut script = Script::new();
     for name in &NAMES[..4] {
         script.create(name);
@@ -153,8 +153,8 @@ fn check_replay(script: &Script, disk: FakeDisk, what: &str) {
 }
 
 #[test]
-fn a_power_cut_among_overlapping_folds_loses_nothing() {
-    let (script, follower) = before_overlapping_folds();
+fn a_power_cut_among_overlapping_checkpoints_loses_nothing() {
+    let (script, follower) = before_overlapping_checkpoints();
     let first = follower.disk.calls();
     follower.catalog.checkpoint().unwrap();
     assert!(follower.disk.calls() - first > 80);
@@ -167,10 +167,11 @@ fn a_power_cut_among_overlapping_folds_loses_nothing() {
 }
 
 #[test]
-fn one_failed_fold_among_overlapping_ones_keeps_the_record_back() {
-    // On one thread, the calls have a fixed order, and the last fold makes the new files.
+fn one_failed_checkpoint_among_overlapping_ones_keeps_the_record_back() {
+    // On one thread, the calls have a fixed order, and the last database's checkpoint makes the new
+    // files.
     for (threads, skip) in [1, 4].into_iter().flat_map(|it| (0..80).map(move |skip| (it, skip))) {
-        let (script, follower) = before_overlapping_folds();
+        let (script, follower) = before_overlapping_checkpoints();
         follower.disk.allow_syncs(threads);
         let recorded = follower.catalog.recorded();
         follower.disk.fail_call(follower.disk.calls() + skip, Fault::Io);

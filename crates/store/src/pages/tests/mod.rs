@@ -611,7 +611,7 @@ fn damaged_hashes_are_computed_again() {
 
 /// In a cluster of one node, one damaged page must not make the whole database unavailable.
 #[test]
-fn a_lone_member_serves_what_is_whole() {
+fn a_single_node_serves_what_is_whole() {
     let (script, known) = script();
     let follower = follower_of(&script, known, FakeDisk::new());
     let store = follower.store("changed");

@@ -6,12 +6,16 @@ use quire_base::planted::VARIABLE;
 
 #[test]
 #[cfg_attr(not(feature = "planted"), ignore = "needs --workspace, or the feature planted")]
-fn bugs_of_folds_and_kept_databases_are_found() {
+fn bugs_of_checkpoints_and_kept_databases_are_found() {
     for (bug, test, complaint) in [
-        ("record-before-folds", "a_power_cut_among_overlapping_folds", "lacks what the record"),
+        (
+            "record-before-folds",
+            "a_power_cut_among_overlapping_checkpoints",
+            "lacks what the record",
+        ),
         ("old-hash-kept", "a_lost_write_is_found", "the old page was served"),
         ("read-ahead-unchecked", "a_scan_finds_damage", "a damaged page was served"),
-        ("read-ahead-unchecked", "a_scan_follows_a_fold", "an old page was served"),
+        ("read-ahead-unchecked", "a_scan_follows_a_checkpoint", "an old page was served"),
         ("snapshot-keeps-overlay", "versions_in_the_overlay_alone", "does not match its hash"),
     ] {
         let mut command = Command::new(std::env::current_exe().unwrap());

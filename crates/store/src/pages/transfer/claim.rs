@@ -1,4 +1,5 @@
-//! The right to write under `incoming/`, and what others may know of the transfer that has it.
+//! The right to write under `incoming/`, and the progress and last failure of the transfer that has
+//! it.
 //!
 //! *Invariant*: there is one transfer at a time.
 

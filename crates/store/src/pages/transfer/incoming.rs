@@ -323,7 +323,8 @@ fn check_offer(
     Ok(())
 }
 
-/// Removes all received files but those of `databases`.
+/// Removes all received files but those of `databases`. Earlier transfers left them, and this one
+/// needs their space.
 fn remove_others(disk: &dyn Disk, databases: &[&DatabaseDescription]) -> io::Result<()> {
     let needed: BTreeSet<String> = databases.iter().flat_map(|it| incoming_paths(it.id)).collect();
     for name in disk.list(DIR)? {

@@ -17,7 +17,8 @@
 //! An open reader of a replaced database continues to read the old files. The node may close those
 //! files when other databases need the file descriptors. It cannot open them again, because the new
 //! files have their names. The reader then gets `SnapshotTooOld`. A reader of a kept database
-//! (`kept.rs`) gets that error at once, because the new store's folds will change those files.
+//! (`kept.rs`) gets that error at once, because the new store's checkpoints will change those
+//! files.
 //!
 //! *Invariant*: after a power cut at any point, the node starts with either the old databases or
 //! the new ones. The checkpoint record never pairs an old base with the new version, or the
@@ -189,6 +190,7 @@ impl Catalog {
         ready.kept.check_files()?;
         let stems = with_descriptor(|| stems_on(&**self.disk()))?;
         let Some(plan) = self.plan(&ready, stems).map(Arc::new) else {
+            // The database is gone, so nothing will ever use the received files.
             for (described, kind) in ready.databases.iter().flat_map(|it| [(it, "db"), (it, "sum")])
             {
                 remove(&**self.disk(), &staged_path(described.id, kind))?;

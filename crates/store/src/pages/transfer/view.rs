@@ -1,4 +1,4 @@
-//! A *view* keeps the databases readable as they were at one place in the log, so that another
+//! A *view* keeps the databases readable as they were at one log position, so that another
 //! member can copy them. Clients do not read through views.
 //!
 //! *Invariant*: all databases of a view are at the same applied entry. Each successful read of a
