@@ -28,7 +28,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::retry_on_intr;
 
 use super::closing::OpenFile;
-use super::{Disk, DiskFile, SqliteLock};
+use super::{Disk, DiskFile, SqliteLock, if_found};
 use quire_base::threads::note_blocking;
 use quire_base::{limits, owners};
 
@@ -181,13 +181,9 @@ impl Disk for RealDisk {
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
         let path = self.at(dir)?;
-        let entries = match std::fs::read_dir(&path).map_err(owners::explain(&path)) {
-            Ok(entries) => entries,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            Err(error) => return Err(error),
-        };
+        let entries = if_found(std::fs::read_dir(&path).map_err(owners::explain(&path)))?;
         let mut names = Vec::new();
-        for entry in entries {
+        for entry in entries.into_iter().flatten() {
             let entry = entry?;
             if entry.file_type()?.is_file() {
                 // Skips a name that is not UTF-8: the node cannot have created that file.
@@ -415,13 +411,9 @@ fn tree_bytes(dir: &Path) -> io::Result<u64> {
     let mut sum = 0_u64;
     for entry in std::fs::read_dir(dir)? {
         let entry = entry?;
-        match entry.metadata() {
-            Ok(meta) if meta.is_dir() => sum += tree_bytes(&entry.path())?,
-            Ok(meta) => sum += meta.len(),
-            // The file was removed after the directory was listed.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => return Err(error),
-        }
+        // The file may have been removed after the directory was listed.
+        let Some(meta) = if_found(entry.metadata())? else { continue };
+        sum += if meta.is_dir() { tree_bytes(&entry.path())? } else { meta.len() };
     }
     Ok(sum)
 }

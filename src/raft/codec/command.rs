@@ -3,7 +3,7 @@
 //!
 //! *Invariant*: decoding never panics and copies no delta.
 
-use bytes::Bytes;
+use bytes::{BufMut as _, Bytes};
 
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName, DeltaId};
@@ -69,7 +69,7 @@ pub fn part(part: &Part<'_>) -> Command {
     let mut out = Vec::with_capacity(part.bytes.len() + 34);
     out.push(PART);
     put_delta(part.database, part.id, &mut out);
-    out.extend_from_slice(&part.number.to_le_bytes());
+    out.put_u32_le(part.number);
     out.push(u8::from(part.last));
     put_bytes(&mut out, part.bytes);
     Command(out.into())
@@ -96,7 +96,7 @@ pub fn change(change: &Change) -> Command {
         }
         Change::Rename { id, from, name, replaces } => {
             out.push(CHANGE_RENAME);
-            out.extend_from_slice(&id.to_le_bytes());
+            out.put_u64_le(*id);
             // No database has the id 0, because the log's first entry is a membership.
             out.extend_from_slice(&replaces.unwrap_or(0).to_le_bytes());
             put_name(&mut out, from);
@@ -104,7 +104,7 @@ pub fn change(change: &Change) -> Command {
         }
         Change::Drop { id, name } => {
             out.push(CHANGE_DROP);
-            out.extend_from_slice(&id.to_le_bytes());
+            out.put_u64_le(*id);
             put_name(&mut out, name);
         }
     }
@@ -128,9 +128,9 @@ fn read_change(reader: &mut Reader<&[u8]>) -> Result<Change, Malformed> {
 }
 
 fn put_delta(database: DatabaseId, id: DeltaId, out: &mut Vec<u8>) {
-    out.extend_from_slice(&database.to_le_bytes());
-    out.extend_from_slice(&id.term.to_le_bytes());
-    out.extend_from_slice(&id.sequence.to_le_bytes());
+    out.put_u64_le(database);
+    out.put_u64_le(id.term);
+    out.put_u64_le(id.sequence);
 }
 
 fn read_delta(reader: &mut Reader<&[u8]>) -> Result<(DatabaseId, DeltaId), Malformed> {

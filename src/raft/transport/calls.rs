@@ -13,10 +13,10 @@
 //! peer may have executed the request.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{io, iter};
 
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
@@ -170,10 +170,8 @@ fn fail(
     first: PendingCall,
     questions: &mut mpsc::Receiver<PendingCall>,
 ) {
-    let mut next = Some(first);
-    while let Some(asked) = next {
+    for asked in iter::once(first).chain(iter::from_fn(|| questions.try_recv().ok())) {
         asked.answer.tell(Err(CallError::Unreachable(error.clone())));
-        next = questions.try_recv().ok();
     }
 }
 

@@ -136,12 +136,9 @@ impl Identity {
         let members = self.members.lock();
         let voters = members.standings.iter().filter(|(_, standing)| **standing == Standing::Votes);
         let others = voters.filter(|(id, _)| **id != self.node);
-        let mut shortest = Some(u32::MAX);
-        for (id, _) in others {
-            let granted = members.leases.get(id).copied().filter(|ms| *ms > 0);
-            shortest = shortest.zip(granted).map(|(shortest, granted)| shortest.min(granted));
-        }
-        shortest.map(|ms| Duration::from_millis(u64::from(ms)))
+        let mut leases = others.map(|(id, _)| members.leases.get(id).filter(|ms| **ms > 0));
+        let shortest = leases.try_fold(u32::MAX, |shortest, ms| Some(shortest.min(*ms?)))?;
+        Some(Duration::from_millis(shortest.into()))
     }
 
     pub fn node(&self) -> u64 {

@@ -129,20 +129,16 @@ impl Front {
             Request::TruncateAfter(last_kept) => {
                 self.state.apply(&Record::TruncateAfter(*last_kept));
                 let keep = index_of(*last_kept);
-                while let Some(last) = self.cache.back()
-                    && Some(last.entry.id.index) > keep
-                {
-                    self.cache_bytes -= cached_bytes(&last.entry);
-                    self.cache.pop_back();
+                let is_dropped = |cached: &mut Cached| Some(cached.entry.id.index) > keep;
+                while let Some(dropped) = self.cache.pop_back_if(is_dropped) {
+                    self.cache_bytes -= cached_bytes(&dropped.entry);
                 }
             }
             Request::Purge(upto) => {
                 self.state.apply(&Record::Purge(*upto));
-                while let Some(first) = self.cache.front()
-                    && first.entry.id.index <= upto.index
-                {
-                    self.cache_bytes -= cached_bytes(&first.entry);
-                    self.cache.pop_front();
+                let is_dropped = |cached: &mut Cached| cached.entry.id.index <= upto.index;
+                while let Some(dropped) = self.cache.pop_front_if(is_dropped) {
+                    self.cache_bytes -= cached_bytes(&dropped.entry);
                 }
             }
         }

@@ -4,6 +4,8 @@
 
 use std::collections::VecDeque;
 
+use super::record::Record;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Location {
     pub segment: u64,
@@ -30,6 +32,18 @@ pub(super) enum Change {
     TruncateFrom(u64),
     /// Drops the entries up to this index.
     PurgeTo(u64),
+}
+
+impl Change {
+    /// Returns the effect on the index of `record`, which is stored at `place`.
+    pub(super) fn of(record: &Record<'_>, place: Location) -> Option<Change> {
+        Some(match *record {
+            Record::Entry { id, .. } => Change::Entry { index: id.index, place },
+            Record::TruncateAfter(kept) => Change::TruncateFrom(kept.map_or(0, |id| id.index + 1)),
+            Record::Purge(upto) => Change::PurgeTo(upto.index),
+            Record::Vote(_) | Record::Committed(_) => return None,
+        })
+    }
 }
 
 #[derive(Default)]

@@ -122,7 +122,7 @@ pub(super) fn recover(disk: &dyn Disk, covered: Option<LogId>) -> Result<Recover
         recovered.unused.push(*number);
     }
     let Some(head) = head else {
-        no_later_group(disk, &recovered.unused, 0, 0, None)?;
+        no_later_group(disk, &recovered.unused, 0, LogState::default(), None)?;
         recovered.from_the_start = true;
         return Ok(recovered);
     };
@@ -276,7 +276,7 @@ fn read_head(
         return Err(damage);
     }
     let at = Some((header.segment, tail.end as u64));
-    no_later_group(disk, &recovered.unused, tail.group, next_index(tail.state), at)?;
+    no_later_group(disk, &recovered.unused, tail.group, tail.state, at)?;
 
     recovered.damaged_tail = (!may_be_torn(&bytes, tail.end)).then_some(tail.end as u64);
     recovered.last_group = bytes[kept_end..tail.end].to_vec();
@@ -317,20 +317,19 @@ fn restore_byte(bytes: &mut [u8], segment: u64, tail: &Tail) -> bool {
 }
 
 /// Fails if one of `segments`, which have no valid header, contains a record of a group after
-/// `group`. `first_index` and `bad` (segment and offset of the bad record) go into the error.
+/// `group`. `state` and `bad` (segment and offset of the bad record) go into the error.
 fn no_later_group(
     disk: &dyn Disk,
     segments: &[u64],
     group: u64,
-    first_index: u64,
+    state: LogState,
     bad: Option<(u64, u64)>,
 ) -> Result<(), LogError> {
     for number in segments.iter().rev() {
         let bytes = read(&*disk.open(&segment_path(*number))?, None)?;
         if let Some(later) = find_later(&bytes, *number, SEGMENT_HEADER_BYTES, group) {
             let (segment, offset) = bad.unwrap_or((*number, 0));
-            let last_index = last_lost(&later).unwrap_or(first_index).max(first_index);
-            return Err(LogError::Damaged { first_index, last_index, segment, offset });
+            return Err(damaged(segment, offset, state, Some(later)));
         }
     }
     Ok(())
@@ -455,24 +454,21 @@ struct Replay {
 impl Replay {
     /// Applies one record. `false` if it does not fit the records before it.
     fn apply(&mut self, decoded: &Decoded<'_>, segment: u64, offset: u64) -> bool {
-        match decoded.record {
-            Record::Entry { id, .. } => {
-                if self.state.next_index().is_some_and(|next| next != id.index) {
-                    return false;
-                }
-                let place = Location { segment, offset, bytes: decoded.bytes as u64 };
-                self.index.change(Change::Entry { index: id.index, place });
+        let LogState { purged, last, .. } = self.state;
+        let fits = match decoded.record {
+            Record::Entry { id, .. } => self.state.next_index().is_none_or(|next| next == id.index),
+            Record::TruncateAfter(kept) => {
+                (index_of(purged)..=index_of(last)).contains(&index_of(kept))
             }
-            Record::TruncateAfter(last_kept) => {
-                let kept = index_of(last_kept);
-                if kept < index_of(self.state.purged) || kept > index_of(self.state.last) {
-                    return false;
-                }
-                let from = index_of(last_kept).map_or(0, |index| index + 1);
-                self.index.change(Change::TruncateFrom(from));
-            }
-            Record::Purge(upto) => self.index.change(Change::PurgeTo(upto.index)),
-            Record::Vote(_) | Record::Committed(_) => {}
+            Record::Purge(_) | Record::Vote(_) | Record::Committed(_) => true,
+        };
+        if !fits {
+            return false;
+        }
+
+        let place = Location { segment, offset, bytes: decoded.bytes as u64 };
+        if let Some(change) = Change::of(&decoded.record, place) {
+            self.index.change(change);
         }
         self.state.apply(&decoded.record);
         self.chain = decoded.chain;

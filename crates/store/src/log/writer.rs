@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::end;
-use super::entry::{Done, Entry, LogError, LogId, LogState, index_of};
+use super::entry::{Done, Entry, LogError, LogId, LogState};
 use super::front::{Call, Ended, Front, Request};
 use super::index::{Change, Location};
 use super::record::{Record, SEGMENT_HEADER_BYTES, SegmentHeader, push, record_bytes, seal};
@@ -165,7 +165,7 @@ pub(super) fn start(
             "old entries of the Raft log are damaged or missing; no data is lost, because the \
              checkpoint contains their changes"
         );
-        writer.building.purge(upto);
+        writer.building.push(&Record::Purge(upto));
         writer.end_group();
         writer.front.lock().state = writer.state;
     }
@@ -244,30 +244,13 @@ impl Group {
     }
 
     fn push(&mut self, record: &Record<'_>) {
+        let offset = self.bytes();
         self.chain = push(&mut self.buf, record, self.chain);
         self.state.apply(record);
-    }
 
-    fn entry(&mut self, entry: &Entry) {
-        let place = Location {
-            segment: 0,
-            offset: self.bytes(),
-            bytes: record_bytes(entry.payload.len()) as u64,
-        };
-        self.changes.push(Change::Entry { index: entry.id.index, place });
-        self.push(&Record::Entry { id: entry.id, kind: entry.kind, payload: &entry.payload });
-    }
-
-    fn truncate_after(&mut self, last_kept: Option<LogId>) {
-        let from = index_of(last_kept).map_or(0, |index| index + 1);
-        self.changes.push(Change::TruncateFrom(from));
-        self.push(&Record::TruncateAfter(last_kept));
-    }
-
-    fn purge(&mut self, upto: LogId) {
-        self.changes.push(Change::PurgeTo(upto.index));
-        self.push(&Record::Purge(upto));
-        self.purges = true;
+        let place = Location { segment: 0, offset, bytes: self.bytes() - offset };
+        self.changes.extend(Change::of(record, place));
+        self.purges |= matches!(record, Record::Purge(_));
     }
 }
 
@@ -323,14 +306,14 @@ impl Writer {
         for Call { ask, done, number } in calls.drain(..) {
             match ask {
                 Request::Append(entries) => {
-                    for entry in &entries {
-                        self.make_room(record_bytes(entry.payload.len()) as u64);
-                        self.building.entry(entry);
+                    for Entry { id, kind, payload } in entries {
+                        self.make_room(record_bytes(payload.len()) as u64);
+                        self.building.push(&Record::Entry { id, kind, payload: &payload });
                     }
                 }
                 Request::Vote(vote) => self.building.push(&Record::Vote(vote)),
-                Request::TruncateAfter(last_kept) => self.building.truncate_after(last_kept),
-                Request::Purge(upto) => self.building.purge(upto),
+                Request::TruncateAfter(kept) => self.building.push(&Record::TruncateAfter(kept)),
+                Request::Purge(upto) => self.building.push(&Record::Purge(upto)),
             }
             self.building.done.push(done);
             self.building.call = number;

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use quire_disk::{Disk, DiskFile};
+use quire_disk::{Disk, DiskFile, if_found};
 
 use super::checkpoint::{fold, record};
 use super::transfer::install;
@@ -22,11 +22,7 @@ pub fn newer_format(disk: &dyn Disk) -> io::Result<Option<String>> {
         }
     }
     for (path, magic) in files {
-        let file = match disk.open(&path) {
-            Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            Err(error) => return Err(error),
-        };
+        let Some(file) = if_found(disk.open(&path))? else { continue };
         if let Some(format) = newer_than(&*file, magic)? {
             return Ok(Some(format!("{path} has format {format}")));
         }

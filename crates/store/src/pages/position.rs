@@ -44,13 +44,13 @@ impl Folded {
     /// Appends version, page count, digest, delta id and log position.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let Folded { point, place } = self;
-        out.extend_from_slice(&point.version.to_le_bytes());
-        out.extend_from_slice(&point.page_count.to_le_bytes());
-        out.extend_from_slice(&point.digest.to_le_bytes());
-        out.extend_from_slice(&point.delta.term.to_le_bytes());
-        out.extend_from_slice(&point.delta.sequence.to_le_bytes());
-        out.extend_from_slice(&place.index.to_le_bytes());
-        out.extend_from_slice(&place.ordinal.to_le_bytes());
+        out.put_u64_le(point.version);
+        out.put_u32_le(point.page_count);
+        out.put_u128_le(point.digest);
+        out.put_u64_le(point.delta.term);
+        out.put_u64_le(point.delta.sequence);
+        out.put_u64_le(place.index);
+        out.put_u32_le(place.ordinal);
     }
 
     pub(super) fn decode(reader: &mut Reader<&[u8]>) -> Result<Folded, Malformed> {

@@ -23,7 +23,7 @@ use std::sync::atomic::Ordering;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::planted::{Bug, planted};
 use quire_base::{DatabaseId, DatabaseName, limits};
-use quire_disk::{Disk, DiskFile, SqliteLock, read_exact_at};
+use quire_disk::{Disk, DiskFile, SqliteLock, if_found, read_exact_at};
 
 use super::moves::remove;
 use crate::pages::base_file::{BaseFile, BaseRead};
@@ -308,11 +308,7 @@ pub(crate) fn redo(
     stem: &DatabaseName,
 ) -> Result<Option<Folded>, PagesError> {
     let (name, page_size) = (recorded.name.as_str(), recorded.page_size);
-    let file = match disk.open(&ckpt_path(stem.as_str())) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
+    let Some(file) = if_found(disk.open(&ckpt_path(stem.as_str())))? else { return Ok(None) };
     tracing::info!(database = name, bytes = file.len()?, "checking an interrupted checkpoint");
     let base = BaseFile::open(disk, stem.as_str(), page_size)?;
     let Some(written) = CheckpointFile::read(&*file, page_size, &base)? else {
@@ -415,10 +411,8 @@ impl<'a> CheckpointFile<'a> {
             }
             let (page, hash) = self.page_header(at)?;
             if !(1..=page_count).contains(&page) {
-                return Err(io::Error::new(
-                    io::ErrorKind::InvalidData,
-                    "a checkpoint file names a page outside its database",
-                ));
+                let what = "a checkpoint file names a page outside its database";
+                return Err(io::Error::new(io::ErrorKind::InvalidData, what));
             }
             read_exact_at(self.file, &mut content, self.place(at) + PAGE_HEADER_BYTES as u64)?;
             let is_whole = page_hash(page, &content) == hash;

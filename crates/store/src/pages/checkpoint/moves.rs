@@ -19,7 +19,7 @@ use std::io;
 use std::sync::Arc;
 
 use quire_base::DatabaseName;
-use quire_disk::Disk;
+use quire_disk::{Disk, if_found};
 
 use super::fold::{ckpt_path, temporary_path};
 use super::record::Move;
@@ -113,10 +113,7 @@ pub(crate) fn stems_on(disk: &dyn Disk) -> io::Result<BTreeSet<DatabaseName>> {
 
 /// Removes a file, if it exists.
 pub(crate) fn remove(disk: &dyn Disk, path: &str) -> io::Result<()> {
-    match disk.remove(path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
+    if_found(disk.remove(path)).map(drop)
 }
 
 /// Renames a file, if it exists.

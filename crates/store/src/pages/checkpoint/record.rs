@@ -11,6 +11,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use bytes::BufMut as _;
+
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
 use quire_disk::{self, Disk};
@@ -100,15 +102,15 @@ pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
     match record.applied.last {
         Some(last) => {
             out.push(1);
-            out.extend_from_slice(&last.term.to_le_bytes());
-            out.extend_from_slice(&last.index.to_le_bytes());
+            out.put_u64_le(last.term);
+            out.put_u64_le(last.index);
         }
         None => out.extend_from_slice(&[0; 17]),
     }
     put_bytes(&mut out, &record.applied.membership);
     put_len(&mut out, record.databases.len());
     for entry in &record.databases {
-        out.extend_from_slice(&entry.id.to_le_bytes());
+        out.put_u64_le(entry.id);
         put_name(&mut out, &entry.name);
         put_len(&mut out, entry.page_size);
         entry.folded.encode(&mut out);
@@ -117,16 +119,16 @@ pub(crate) fn encode_record(record: &CheckpointRecord) -> Vec<u8> {
         encode_changes(record, last_change, &mut out);
     }
     let crc = crc32c::crc32c(&out);
-    out.extend_from_slice(&crc.to_le_bytes());
+    out.put_u32_le(crc);
     out
 }
 
 fn encode_changes(record: &CheckpointRecord, last_change: LogId, out: &mut Vec<u8>) {
-    out.extend_from_slice(&last_change.term.to_le_bytes());
-    out.extend_from_slice(&last_change.index.to_le_bytes());
+    out.put_u64_le(last_change.term);
+    out.put_u64_le(last_change.index);
     put_len(out, record.stems.len());
     for (id, stem) in &record.stems {
-        out.extend_from_slice(&id.to_le_bytes());
+        out.put_u64_le(*id);
         put_name(out, stem);
     }
     put_len(out, record.moves.len());

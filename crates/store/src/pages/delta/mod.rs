@@ -11,6 +11,8 @@ pub(super) mod apply;
 pub(super) mod encoded;
 pub(super) mod freeze;
 
+use bytes::BufMut as _;
+
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DeltaId};
 
@@ -48,16 +50,16 @@ impl DeltaHeader {
     pub const BYTES: usize = 8 + 16 + 16 + 8 + 4 + 16 + 16 + 4;
 
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&self.database.to_le_bytes());
-        out.extend_from_slice(&self.id.term.to_le_bytes());
-        out.extend_from_slice(&self.id.sequence.to_le_bytes());
-        out.extend_from_slice(&self.parent.term.to_le_bytes());
-        out.extend_from_slice(&self.parent.sequence.to_le_bytes());
-        out.extend_from_slice(&self.base_version.to_le_bytes());
-        out.extend_from_slice(&self.page_count.to_le_bytes());
-        out.extend_from_slice(&self.digest_before.to_le_bytes());
-        out.extend_from_slice(&self.digest_after.to_le_bytes());
-        out.extend_from_slice(&self.changed_count.to_le_bytes());
+        out.put_u64_le(self.database);
+        out.put_u64_le(self.id.term);
+        out.put_u64_le(self.id.sequence);
+        out.put_u64_le(self.parent.term);
+        out.put_u64_le(self.parent.sequence);
+        out.put_u64_le(self.base_version);
+        out.put_u32_le(self.page_count);
+        out.put_u128_le(self.digest_before);
+        out.put_u128_le(self.digest_after);
+        out.put_u32_le(self.changed_count);
     }
 
     pub fn decode(reader: &mut Reader<&[u8]>) -> Result<DeltaHeader, Malformed> {
@@ -136,7 +138,7 @@ impl<'a> ChangedPage<'a> {
 }
 
 pub fn encode_whole(number: PageNo, content: &[u8], out: &mut Vec<u8>) {
-    out.extend_from_slice(&number.to_le_bytes());
+    out.put_u32_le(number);
     out.push(KIND_WHOLE);
     put_bytes(out, content);
 }
@@ -146,7 +148,7 @@ pub fn encode_whole(number: PageNo, content: &[u8], out: &mut Vec<u8>) {
 pub fn encode_changed(number: PageNo, old: &[u8], new: &[u8], out: &mut Vec<u8>) -> bool {
     assert_eq!(old.len(), new.len(), "both images have the size of a page");
     let start = out.len();
-    out.extend_from_slice(&number.to_le_bytes());
+    out.put_u32_le(number);
     out.push(KIND_RUNS);
     let count_at = out.len();
     out.extend_from_slice(&[0, 0]);

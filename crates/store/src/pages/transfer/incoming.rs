@@ -25,6 +25,7 @@ use quire_disk::Disk;
 use super::claim::{Claim, Progress};
 use super::kept::Kept;
 use crate::log::LogId;
+use crate::pages::PagesError::Refused;
 use crate::pages::base::Base;
 use crate::pages::base_file::{BaseRead, HASH_BYTES};
 use crate::pages::checkpoint::moves::remove;
@@ -100,10 +101,6 @@ pub struct Ready {
     _claim: Claim,
 }
 
-fn refused(what: &'static str) -> PagesError {
-    PagesError::Refused(what)
-}
-
 impl Incoming {
     /// Begins to receive `databases`. [`Scope::Whole`] cancels an unfinished transfer.
     /// [`Scope::Part`] is refused while there is another transfer.
@@ -161,15 +158,15 @@ impl Incoming {
         let receiving = self
             .databases
             .get_mut(&database)
-            .ok_or(refused("received page hashes of a database that was not offered"))?;
+            .ok_or(Refused("received page hashes of a database that was not offered"))?;
         if first != receiving.next {
-            return Err(refused("the page hashes arrived out of order"));
+            return Err(Refused("the page hashes arrived out of order"));
         }
         let mut missing = Vec::new();
         let mut content = vec![0; receiving.described.page_size];
         for (page, wanted) in (first..=PageNo::MAX).zip(hashes) {
             if page > receiving.described.folded.point.page_count {
-                return Err(refused("received the hash of a page beyond the end of the database"));
+                return Err(Refused("received the hash of a page beyond the end of the database"));
             }
             if receiving.find_locally(page, *wanted, &mut content)? {
                 self.count.found += 1;
@@ -197,7 +194,7 @@ impl Incoming {
         let receiving = self
             .databases
             .get_mut(&database)
-            .ok_or(refused("received pages of a database that was not offered"))?;
+            .ok_or(Refused("received pages of a database that was not offered"))?;
         for (page, content) in
             (first..=PageNo::MAX).zip(pages.chunks(receiving.described.page_size))
         {
@@ -205,10 +202,10 @@ impl Incoming {
                 .awaited
                 .get(&page)
                 .copied()
-                .ok_or(refused("received a page that was not requested"))?;
+                .ok_or(Refused("received a page that was not requested"))?;
             let whole = content.len() == receiving.described.page_size;
             if !whole || page_hash(page, content) != wanted {
-                return Err(refused("received a page that does not match its hash"));
+                return Err(Refused("received a page that does not match its hash"));
             }
             if let Some(file) = &receiving.file {
                 file.open()?.write(page, content, wanted)?;
@@ -231,10 +228,10 @@ impl Incoming {
         for receiving in databases.values() {
             let point = receiving.described.folded.point;
             if receiving.next != point.page_count + 1 || !receiving.awaited.is_empty() {
-                return Err(refused("the transfer ended before all pages arrived"));
+                return Err(Refused("the transfer ended before all pages arrived"));
             }
             if receiving.digest != point.digest {
-                return Err(refused("the received pages do not match the digest of the database"));
+                return Err(Refused("the received pages do not match the digest of the database"));
             }
         }
 
@@ -304,21 +301,21 @@ fn check_offer(
     let mut ids = BTreeSet::new();
     for described in databases {
         if !names.insert(&described.name) {
-            return Err(refused("two databases with the same name were offered"));
+            return Err(Refused("two databases with the same name were offered"));
         }
         if !ids.insert(described.id) {
-            return Err(refused("the same database was offered twice"));
+            return Err(Refused("the same database was offered twice"));
         }
         if described.folded.point.page_count == PageNo::MAX {
-            return Err(refused("the offered database has too many pages"));
+            return Err(Refused("the offered database has too many pages"));
         }
         if !is_page_size(described.page_size) {
-            return Err(refused("the offered database has an invalid page size"));
+            return Err(Refused("the offered database has an invalid page size"));
         }
     }
     let is_here = |described: &DatabaseDescription| catalog.by_id(described.id).is_some();
     if *scope == Scope::Part && !databases.iter().all(is_here) {
-        return Err(refused("this node does not have the offered database"));
+        return Err(Refused("this node does not have the offered database"));
     }
     Ok(())
 }

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use crate::log::LogId;
 use quire_base::codec::{Malformed, Reader};
 use quire_base::{DatabaseId, DatabaseName};
-use quire_disk::{self, Disk, with_descriptor};
+use quire_disk::{self, Disk, if_found, with_descriptor};
 
 use super::incoming::{DIR, Ready, Scope, staged_path, take_back_staged};
 use crate::pages::base_file::{pages_path, sums_path};
@@ -156,14 +156,11 @@ fn forget(disk: &dyn Disk) -> io::Result<()> {
 /// Finishes an interrupted install at start. If it was a whole snapshot, returns the last log entry
 /// that the snapshot covers. The log must then still be purged up to that entry.
 pub(crate) fn recover(disk: &dyn Disk) -> Result<Option<LogId>, PagesError> {
-    let plan = match quire_disk::read_all(disk, &record_path()) {
-        Ok(bytes) => Plan::decode(&bytes)?,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            take_back_staged(disk)?;
-            return Ok(None);
-        }
-        Err(error) => return Err(error.into()),
+    let Some(bytes) = if_found(quire_disk::read_all(disk, &record_path()))? else {
+        take_back_staged(disk)?;
+        return Ok(None);
     };
+    let plan = Plan::decode(&bytes)?;
     tracing::info!(databases = plan.moved.len(), "finishing an interrupted install");
     plan.carry_out(disk)?;
     if plan.whole && plan.record.applied.last.is_some() {
