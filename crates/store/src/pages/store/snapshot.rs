@@ -49,11 +49,10 @@ impl Store {
         let snapshot = self.snapshot_applied()?;
         self.forget_cached_hashes();
         let mut page_bytes = vec![0; self.page_size];
+        let version = snapshot.point.version;
         let mut digest = 0;
         for page in 1..=snapshot.point.page_count {
-            let (version, stands): (u64, StillValid<'_>) =
-                (snapshot.point.version, &|| snapshot.check());
-            digest ^= self.read_page(page, version, stands, &mut page_bytes)?;
+            digest ^= self.read_page(page, version, &|| snapshot.check(), &mut page_bytes)?;
             // If the snapshot became invalid meanwhile, the page may belong to another version.
             snapshot.check()?;
         }
@@ -77,23 +76,23 @@ impl Store {
     }
 
     /// Reads a page at `version` into `out` (one page long) and returns its hash. A wrong hash in
-    /// the base counts as damage only if `stands` confirms that `version` is still valid. The base
+    /// the base counts as damage only if `still_valid` confirms that `version` is valid. The base
     /// need not contain the pages of a dropped version.
     pub(in crate::pages) fn read_page(
         &self,
         page: PageNo,
         version: u64,
-        stands: StillValid<'_>,
+        still_valid: StillValid<'_>,
         out: &mut [u8],
     ) -> Result<u128, PagesError> {
-        self.read_page_ahead(page, version, stands, &mut ReadAhead::default(), out)
+        self.read_page_ahead(page, version, still_valid, &mut ReadAhead::default(), out)
     }
 
     fn read_page_ahead(
         &self,
         page: PageNo,
         version: u64,
-        stands: StillValid<'_>,
+        still_valid: StillValid<'_>,
         ahead: &mut ReadAhead,
         out: &mut [u8],
     ) -> Result<u128, PagesError> {
@@ -115,7 +114,7 @@ impl Store {
             return match read {
                 BaseRead::Good(hash) => Ok(hash),
                 BaseRead::Mismatch => {
-                    stands()?;
+                    still_valid()?;
                     Err(self.cannot_read(format!("page {page} does not match its hash")))
                 }
             };
@@ -133,7 +132,7 @@ impl Store {
         &self,
         page: PageNo,
         version: u64,
-        stands: StillValid<'_>,
+        still_valid: StillValid<'_>,
         offset: usize,
         out: &mut [u8],
     ) -> Result<(), PagesError> {
@@ -147,7 +146,7 @@ impl Store {
             return copy(bytes);
         }
         let mut whole = vec![0; self.page_size];
-        self.read_page(page, version, stands, &mut whole)?;
+        self.read_page(page, version, still_valid, &mut whole)?;
         copy(&whole)
     }
 
@@ -196,7 +195,7 @@ impl Store {
         &self,
         page: PageNo,
         version: u64,
-        stands: StillValid<'_>,
+        still_valid: StillValid<'_>,
     ) -> Result<u128, PagesError> {
         loop {
             let before = self.fold_count.load(Ordering::Acquire);
@@ -208,7 +207,7 @@ impl Store {
                 continue;
             }
             if hash.is_none() {
-                stands()?;
+                still_valid()?;
             }
             return hash
                 .ok_or_else(|| self.cannot_read(format!("the hash of page {page} is missing")));
@@ -257,11 +256,12 @@ impl Snapshot {
         if page == 0 || page > self.point.page_count {
             return Ok(false);
         }
-        let (version, stands): (u64, StillValid<'_>) = (self.point.version, &|| self.check());
+        let version = self.point.version;
+        let still_valid: StillValid<'_> = &|| self.check();
         if offset == 0 && out.len() == self.store.page_size {
-            self.store.read_page_ahead(page, version, stands, ahead, out)?;
+            self.store.read_page_ahead(page, version, still_valid, ahead, out)?;
         } else {
-            self.store.read_part(page, version, stands, offset, out)?;
+            self.store.read_part(page, version, still_valid, offset, out)?;
         }
         // Checks again: the snapshot may have become invalid during the read.
         self.check()?;
