@@ -25,8 +25,6 @@ use super::retry::attempt::{Effect, unexpected};
 use super::retry::call::Call;
 use super::retry::op::Op;
 use super::statements::statement_methods;
-use super::types::parameter_count::ParameterCount;
-use super::types::params::{IntoParams, encode};
 use super::types::rows::{ExecResult, RowStream, Rows, Source};
 use super::{Client, sql};
 use crate::wire::{DatabaseVersion, EXTENSION_VERSION_WATCH, Params, Request, Response};
@@ -154,16 +152,6 @@ impl Database {
 
     statement_methods!(self: &Self, (sql), sql, 'static);
 
-    pub(super) fn encode(
-        &self,
-        sql: &str,
-        params: impl IntoParams,
-    ) -> Result<(Params, ParameterCount), DriverError> {
-        let params = encode(sql, params)?;
-        let count = ParameterCount::check(sql, &params)?;
-        Ok((params, count))
-    }
-
     async fn run_execute(&self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         let shape = Shape::of(sql);
         // The pool would roll back a transaction that a script leaves open.
@@ -172,10 +160,18 @@ impl Database {
         {
             return Err(refuse_control());
         }
-        let op = Op::Exec(sql.into(), params);
+        self.execute_op(sql, &Op::Exec(sql.into(), params), shape).await
+    }
+
+    async fn execute_op(
+        &self,
+        sql: &str,
+        op: &Op,
+        shape: Shape,
+    ) -> Result<ExecResult, DriverError> {
         let id = self.own_id(sql, shape.effect);
         let call = self.call(shape.effect, shape.controls).with_id(id.as_ref());
-        let (_lent, response) = self.client.inner.run(call, &op).await?;
+        let (_lent, response) = self.client.inner.run(call, op).await?;
         self.note_settings(sql, shape.effect, shape.controls);
         ExecResult::from_response(&response)
     }
@@ -188,10 +184,15 @@ impl Database {
     }
 
     pub(super) async fn run_query(&self, sql: &str, params: Params) -> Result<Rows, DriverError> {
-        let (call, op) = self.query_call(sql, params)?;
-        let id = self.own_id(sql, call.effect);
-        let rows = self.client.inner.collect(call.with_id(id.as_ref()), &op).await?;
-        self.note_settings(sql, call.effect, false);
+        let effect = effect_without_control(sql)?;
+        self.query_op(sql, &Op::Query(sql.into(), params), effect).await
+    }
+
+    async fn query_op(&self, sql: &str, op: &Op, effect: Effect) -> Result<Rows, DriverError> {
+        let id = self.own_id(sql, effect);
+        let call = self.call(effect, false).with_id(id.as_ref());
+        let rows = self.client.inner.collect(call, op).await?;
+        self.note_settings(sql, effect, false);
         Ok(rows)
     }
 
@@ -200,7 +201,8 @@ impl Database {
         sql: &str,
         params: Params,
     ) -> Result<RowStream<'static>, DriverError> {
-        let (call, op) = self.query_call(sql, params)?;
+        let call = self.call(effect_without_control(sql)?, false);
+        let op = Op::Query(sql.into(), params);
         let (lent, first) = self.client.inner.run(call, &op).await?;
         self.note_settings(sql, call.effect, false);
         RowStream::new(Source::Own(lent), &first, call.effect, self.timeout)
@@ -210,15 +212,6 @@ impl Database {
     /// earlier statements stay, unless the text wraps them in BEGIN and COMMIT.
     pub async fn execute_batch(&self, sql: &str) -> Result<ExecResult, DriverError> {
         self.execute(sql, ()).await
-    }
-
-    fn query_call(&self, sql: &str, params: Params) -> Result<(Call<'_>, Op), DriverError> {
-        let shape = Shape::of(sql);
-        if shape.controls {
-            return Err(refuse_control());
-        }
-        let op = Op::Query(sql.into(), params);
-        Ok((self.call(shape.effect, false), op))
     }
 
     /// Waits until the database has another version than `seen`, and returns that version. Uses
@@ -242,23 +235,26 @@ impl Database {
 
     /// Prepares one statement.
     pub async fn prepare(&self, sql: &str) -> Result<Statement, DriverError> {
-        let shape = Shape::of(sql);
-        if shape.controls {
-            return Err(refuse_control());
-        }
+        let effect = effect_without_control(sql)?;
         let sql = Arc::<str>::from(sql);
         let call = self.call(Effect::Read, false);
         let op = Op::Prepare(sql.clone());
         match self.client.inner.run(call, &op).await? {
             (_lent, Response::Stmt { params, .. }) => {
-                Ok(Statement { database: self.clone(), sql, params, effect: shape.effect })
+                Ok(Statement { database: self.clone(), sql, params, effect })
             }
             _ => Err(unexpected("no statement")),
         }
     }
 }
 
-pub(super) fn refuse_control() -> DriverError {
+/// Returns the effect of `sql`. Refuses a text that begins or ends a transaction.
+pub(super) fn effect_without_control(sql: &str) -> Result<Effect, DriverError> {
+    let shape = Shape::of(sql);
+    if shape.controls { Err(refuse_control()) } else { Ok(shape.effect) }
+}
+
+fn refuse_control() -> DriverError {
     let text = "BEGIN, COMMIT and the like need a begin(), a transaction() or a session()";
     DriverError::Invalid(text.to_owned())
 }
@@ -285,30 +281,15 @@ impl Statement {
 
     statement_methods!(self: &Self, (), &self.sql, 'static);
 
-    fn encode(
-        &self,
-        sql: &str,
-        params: impl IntoParams,
-    ) -> Result<(Params, ParameterCount), DriverError> {
-        self.database.encode(sql, params)
-    }
-
     async fn run_execute(&self, params: Params) -> Result<ExecResult, DriverError> {
         let op = Op::ExecPrepared(self.sql.clone(), params);
-        let id = self.database.own_id(&self.sql, self.effect);
-        let call = self.database.call(self.effect, false).with_id(id.as_ref());
-        let (_lent, response) = self.database.client.inner.run(call, &op).await?;
-        self.database.note_settings(&self.sql, self.effect, false);
-        ExecResult::from_response(&response)
+        let shape = Shape { effect: self.effect, controls: false };
+        self.database.execute_op(&self.sql, &op, shape).await
     }
 
     async fn run_query(&self, params: Params) -> Result<Rows, DriverError> {
         let op = Op::QueryPrepared(self.sql.clone(), params);
-        let id = self.database.own_id(&self.sql, self.effect);
-        let call = self.database.call(self.effect, false).with_id(id.as_ref());
-        let rows = self.database.client.inner.collect(call, &op).await?;
-        self.database.note_settings(&self.sql, self.effect, false);
-        Ok(rows)
+        self.database.query_op(&self.sql, &op, self.effect).await
     }
 
     async fn run_stream(&self, params: Params) -> Result<RowStream<'static>, DriverError> {

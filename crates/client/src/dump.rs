@@ -14,9 +14,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout_at};
 
 use super::Client;
-use super::error::{Attempt, DriverError, Outcome};
-use super::retry::attempt::{AttemptError, Effect, classify_failure, unexpected};
-use super::retry::call::Target;
+use super::error::{DriverError, Outcome};
+use super::retry::attempt::{AttemptError, Effect, broke, classify_failure, unexpected};
 use super::transport::address::Stream;
 use super::transport::background::callers_runtime;
 use super::transport::leader::Backoff;
@@ -65,10 +64,7 @@ impl Client {
         let deadline = Instant::now() + options.call_timeout;
         let mut backoff = Backoff::new(options);
         loop {
-            let address = match &self.inner.target {
-                Target::Leader(leaders) => leaders.find(deadline).await?,
-                Target::Member(address) => address.clone(),
-            };
+            let address = self.inner.target.address(deadline).await?;
             let (leaders, now) = (self.inner.target.leaders(), Instant::now());
             let begun = Box::pin(self.begin(&address, request, deadline));
             let outcome = match unless_frozen(leaders, &address, now, begun).await {
@@ -77,14 +73,7 @@ impl Client {
                 Some(Err(AttemptError::Again(outcome))) => outcome,
                 None => Outcome::Broke(FROZEN.to_owned()),
             };
-            let Target::Leader(leaders) = &self.inner.target else {
-                let attempt = Attempt { address: address.to_string(), outcome };
-                return Err(DriverError::Member { attempt });
-            };
-            leaders.demote(&address, outcome);
-            if !backoff.wait(deadline).await {
-                return Err(leaders.no_leader());
-            }
+            self.inner.target.wait_for_retry(&address, outcome, &mut backoff, deadline).await?;
         }
     }
 
@@ -110,7 +99,6 @@ impl Dump {
         request: &Request,
         patience: Duration,
     ) -> Result<Download, AttemptError> {
-        let broke = |error: std::io::Error| AttemptError::Again(Outcome::Broke(error.to_string()));
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
         let mut out = BytesMut::new();
         request.encode(&mut out).map_err(wrong)?;
@@ -195,17 +183,16 @@ impl Dump {
 /// Reads the rest of a message that comes before the files or instead of them. Reads no further
 /// byte.
 async fn read_response(stream: &mut dyn Stream, header: Header) -> Result<Response, AttemptError> {
-    let broke = |why: String| AttemptError::Again(Outcome::Broke(why));
     let mut decoder = FrameDecoder::new(FAILURE_BYTES_MAX);
     decoder.push(&header.to_bytes());
     loop {
-        if let Some(frame) = decoder.next_frame().map_err(|error| broke(error.to_string()))? {
+        if let Some(frame) = decoder.next_frame().map_err(broke)? {
             let wrong = |_| AttemptError::Fail(unexpected("no files"));
             return Response::decode(&frame).map_err(wrong);
         }
         // A message consists of whole words.
         let mut word = [0; 8];
-        stream.read_exact(&mut word).await.map_err(|error| broke(error.to_string()))?;
+        stream.read_exact(&mut word).await.map_err(broke)?;
         decoder.push(&word);
     }
 }

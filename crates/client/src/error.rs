@@ -176,6 +176,10 @@ pub enum DriverError {
 }
 
 impl DriverError {
+    pub(super) fn at_member(address: &str, outcome: Outcome) -> DriverError {
+        DriverError::Member { attempt: Attempt { address: address.to_owned(), outcome } }
+    }
+
     /// Sets the reason of a `NoLeader` error to `shut`, the message of a leader that refuses
     /// clients.
     pub(super) fn because(self, shut: Option<String>) -> DriverError {

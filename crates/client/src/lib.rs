@@ -259,7 +259,7 @@ impl Client {
     pub async fn locate(&self, id: u64, listed: &str) -> Result<String, DriverError> {
         callers_runtime()?;
         let Target::Leader(leaders) = &self.inner.target else { return Ok(listed.to_owned()) };
-        leaders.locate(id, listed).await.map_err(|outcome| failed_at(listed, outcome))
+        leaders.locate(id, listed).await.map_err(|outcome| DriverError::at_member(listed, outcome))
     }
 
     /// Succeeds if a node of this client's cluster answers at `address`. It needs no leader.
@@ -267,7 +267,11 @@ impl Client {
     pub async fn check_address(&self, address: &str) -> Result<(), DriverError> {
         callers_runtime()?;
         let Target::Leader(leaders) = &self.inner.target else { return Ok(()) };
-        leaders.identify(address).await.map(drop).map_err(|outcome| failed_at(address, outcome))
+        leaders
+            .identify(address)
+            .await
+            .map(drop)
+            .map_err(|outcome| DriverError::at_member(address, outcome))
     }
 
     /// Returns the address to which calls go now. The leader may know itself by another one.
@@ -482,10 +486,6 @@ impl Client {
             deadline,
         }
     }
-}
-
-fn failed_at(address: &str, outcome: Outcome) -> DriverError {
-    DriverError::Member { attempt: Attempt { address: address.to_owned(), outcome } }
 }
 
 /// Compiles the Rust code of docs/clients.md as a doctest.

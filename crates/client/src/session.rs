@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::database::{Database, Shape};
-use super::error::{Attempt, DriverError};
+use super::error::DriverError;
 use super::retry::attempt::{
     AttemptError, Effect, Fault, classify_failure, classify_fault, unexpected,
 };
@@ -36,8 +36,6 @@ use super::sql::{self, Control};
 use super::statements::statement_methods;
 use super::transaction::batch::{self, BatchResult};
 use super::transport::pool::Lent;
-use super::types::parameter_count::ParameterCount;
-use super::types::params::IntoParams;
 use super::types::rows::{ExecResult, RowStream, Rows, Source};
 use crate::wire::{self, EXTENSION_VERSION_BATCH, Params, Request, Response, code};
 
@@ -197,14 +195,6 @@ impl Session {
 
     statement_methods!(self: &mut Self, (sql), sql, '_);
 
-    pub(super) fn encode(
-        &self,
-        sql: &str,
-        params: impl IntoParams,
-    ) -> Result<(Params, ParameterCount), DriverError> {
-        self.database.encode(sql, params)
-    }
-
     pub(super) async fn run_execute(
         &mut self,
         sql: &str,
@@ -319,7 +309,7 @@ impl Session {
             AttemptError::Fail(error) => error,
             AttemptError::Again(outcome) => {
                 let address = lent.get().map(|it| it.address().to_string()).unwrap_or_default();
-                DriverError::Member { attempt: Attempt { address, outcome } }
+                DriverError::at_member(&address, outcome)
             }
         };
         self.note_failed_begin(sql, &error);

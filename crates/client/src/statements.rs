@@ -1,6 +1,6 @@
 //! The methods that run statements, written once for `Database`, `Session`, `Transaction` and
-//! `Statement`. Each type has `encode`, and `run_execute`, `run_query` and `run_stream`, which take
-//! the encoded parameters.
+//! `Statement`. Each type has `run_execute`, `run_query` and `run_stream`, which take the encoded
+//! parameters.
 
 /// Defines the methods. The arguments are: `self` and its type; `(sql)` if the methods take an SQL
 /// text, else `()`; an expression that gives the SQL text; the lifetime of the returned
@@ -17,7 +17,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::ExecResult, $crate::DriverError> {
-            let (params, count) = $self.encode($text, params)?;
+            let (params, count) = $crate::types::params::encode_counted($text, params)?;
             $self.run_execute($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
 
@@ -27,7 +27,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::Rows, $crate::DriverError> {
-            let (params, count) = $self.encode($text, params)?;
+            let (params, count) = $crate::types::params::encode_counted($text, params)?;
             $self.run_query($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
 
@@ -90,7 +90,7 @@ macro_rules! statement_methods {
             $($sql: &str,)?
             params: impl $crate::IntoParams,
         ) -> Result<$crate::RowStream<$stream>, $crate::DriverError> {
-            let (params, count) = $self.encode($text, params)?;
+            let (params, count) = $crate::types::params::encode_counted($text, params)?;
             $self.run_stream($($sql,)? params).await.map_err(|error| count.explain($text, error))
         }
     };

@@ -1,7 +1,5 @@
 //! Runs Diesel's queries through a [`Session`].
 
-use std::fmt;
-
 use diesel::associations::{HasTable, Identifiable};
 use diesel::connection::{
     CacheSize, Connection, ConnectionSealed, DynInstrumentation, Instrumentation,
@@ -43,11 +41,7 @@ pub struct QuireConnection {
     pub(super) runtime: Handle,
 }
 
-impl fmt::Debug for QuireConnection {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("QuireConnection").field("session", &self.session).finish_non_exhaustive()
-    }
-}
+debug_fields!(QuireConnection { session });
 
 #[derive(Default)]
 pub(super) struct Answer {

@@ -13,9 +13,8 @@ use hyper_util::rt::TokioIo;
 use prost::Message;
 use tokio::time::{Instant, timeout};
 
-use crate::error::{Attempt, Outcome};
-use crate::retry::attempt::{AttemptError, unexpected};
-use crate::retry::call::Target;
+use crate::error::Outcome;
+use crate::retry::attempt::{AttemptError, broke, unexpected};
 use crate::transport::leader::Backoff;
 use crate::transport::leader::frozen::{FROZEN, unless_frozen};
 use crate::wire::pull::{PullHeader, PullRequest, Revision};
@@ -30,10 +29,6 @@ const MESSAGE_BYTES_MAX: usize = 128 << 10;
 
 /// Received bytes that are written to the file together.
 const GATHERED_BYTES: usize = 1 << 20;
-
-fn broke(why: impl ToString) -> AttemptError {
-    AttemptError::Again(Outcome::Broke(why.to_string()))
-}
 
 pub(super) async fn pull(
     database: &Database,
@@ -55,10 +50,7 @@ pub(super) async fn pull(
     let (deadline, mut backoff) = (Instant::now() + patience, Backoff::new(options));
     let mut download = Download { staging: Some(staging), bytes: 0, patience: database.timeout };
     loop {
-        let address = match &inner.target {
-            Target::Leader(leaders) => leaders.find(deadline).await?,
-            Target::Member(address) => address.clone(),
-        };
+        let address = inner.target.address(deadline).await?;
         let mut request = request.clone();
         let cluster = inner.target.leaders().and_then(|leaders| leaders.cluster());
         if let Some(Ok(cluster)) = cluster.map(|id| format!("{id:016x}").try_into()) {
@@ -77,14 +69,7 @@ pub(super) async fn pull(
             Err(AttemptError::Fail(error)) => return Err(error),
             Err(AttemptError::Again(outcome)) => outcome,
         };
-        let Target::Leader(leaders) = &inner.target else {
-            let attempt = Attempt { address: address.to_string(), outcome };
-            return Err(DriverError::Member { attempt });
-        };
-        leaders.demote(&address, outcome);
-        if !backoff.wait(deadline).await {
-            return Err(leaders.no_leader());
-        }
+        inner.target.wait_for_retry(&address, outcome, &mut backoff, deadline).await?;
     }
 }
 

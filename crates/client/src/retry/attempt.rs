@@ -76,6 +76,10 @@ pub(crate) fn classify_fault(effect: Effect, fault: &Fault) -> AttemptError {
     }
 }
 
+pub(crate) fn broke(why: impl ToString) -> AttemptError {
+    AttemptError::Again(Outcome::Broke(why.to_string()))
+}
+
 /// Makes the error for a server that breaks the protocol.
 pub(crate) fn unexpected(what: &str) -> DriverError {
     let cause = format!("the server broke the protocol: {what}");

@@ -48,6 +48,29 @@ impl Target {
             Target::Member(_) => None,
         }
     }
+
+    /// Returns the address for the next attempt of a download.
+    pub(crate) async fn address(&self, deadline: Instant) -> Result<Arc<str>, DriverError> {
+        match self {
+            Target::Leader(leaders) => leaders.find(deadline).await,
+            Target::Member(address) => Ok(address.clone()),
+        }
+    }
+
+    /// Pauses after a download from `address` has failed. Fails if no further attempt may follow.
+    pub(crate) async fn wait_for_retry(
+        &self,
+        address: &Arc<str>,
+        outcome: Outcome,
+        backoff: &mut Backoff,
+        deadline: Instant,
+    ) -> Result<(), DriverError> {
+        let Target::Leader(leaders) = self else {
+            return Err(DriverError::at_member(address, outcome));
+        };
+        leaders.demote(address, outcome);
+        if backoff.wait(deadline).await { Ok(()) } else { Err(leaders.no_leader()) }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -89,18 +112,6 @@ impl<'a> Call<'a> {
             }
             other => other,
         }
-    }
-}
-
-fn classify_attempt(
-    effect: Effect,
-    once: Option<&Sending<'_>>,
-    code: u64,
-    message: &Text,
-) -> AttemptError {
-    match once {
-        Some(sending) => sending.judge(code, message),
-        None => classify_failure(effect, code, message),
     }
 }
 
@@ -224,10 +235,7 @@ impl Inner {
                     broken = true;
                     continue;
                 }
-                Target::Member(_) => {
-                    let attempt = crate::error::Attempt { address: address.to_string(), outcome };
-                    return Err(DriverError::Member { attempt });
-                }
+                Target::Member(_) => return Err(DriverError::at_member(&address, outcome)),
             };
             // The deadline may cut the last attempt short, which must not hide a closed gate.
             let late = DriverError::TimedOut(match (&shut, &outcome) {
@@ -304,7 +312,10 @@ impl Inner {
         let sending = call.once.map(Sending::new);
         let once = sending.as_ref();
         let faulty = |fault: Fault| classify_attempt_fault(call.effect, once, &fault);
-        let failed = |code, message: &Text| classify_attempt(call.effect, once, code, message);
+        let failed = |code, message: &Text| match once {
+            Some(sending) => sending.judge(code, message),
+            None => classify_failure(call.effect, code, message),
+        };
         let connection = lent.get().map_err(faulty)?;
         if call.opens_transaction {
             connection.set_in_transaction(true);

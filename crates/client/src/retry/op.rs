@@ -153,10 +153,7 @@ impl Op {
                 }
             }
         };
-        match once {
-            Some(sending) => connection.request_once(sending, &request, deadline).await,
-            None => connection.request(&request, deadline).await,
-        }
+        connection.request_once(once, &request, deadline).await
     }
 }
 
@@ -194,10 +191,7 @@ async fn perform_batch(
         connection.set_in_transaction(!matches!(response, Response::Result { .. }));
         return Ok(response);
     }
-    let mut response = match once {
-        Some(sending) => connection.request_once(sending, batch, deadline).await?,
-        None => connection.request(batch, deadline).await?,
-    };
+    let mut response = connection.request_once(once, batch, deadline).await?;
     loop {
         let Response::Rows(body) = &response else { return Ok(response) };
         let last = last_row(body).map_err(|error| Fault::Lost(error.to_string()))?;

@@ -42,13 +42,11 @@ impl SqliteStore {
         blocking(move || {
             let mut open = open.lock();
             let named = |error| io::Error::other(format!("{}: {error}", path.display()));
-            if open.is_none() {
-                *open = Some(prepare(&path).map_err(named)?);
-            }
-            match open.as_mut() {
-                Some(connection) => work(connection).map_err(named),
-                None => Err(io::ErrorKind::NotFound.into()),
-            }
+            let connection = match &mut *open {
+                Some(connection) => connection,
+                unopened => unopened.insert(prepare(&path).map_err(named)?),
+            };
+            work(connection).map_err(named)
         })
         .await
     }

@@ -23,8 +23,6 @@ use super::retry::request_id::RequestId;
 use super::session::Session;
 use super::sql::{self, Control};
 use super::statements::statement_methods;
-use super::types::parameter_count::ParameterCount;
-use super::types::params::IntoParams;
 use super::types::rows::{ExecResult, RowStream, Rows};
 use crate::wire::Params;
 use batch::{BatchResult, BatchStatement, check_all};
@@ -165,14 +163,6 @@ impl Transaction {
 
     statement_methods!(self: &mut Self, (sql), sql, '_);
 
-    fn encode(
-        &self,
-        sql: &str,
-        params: impl IntoParams,
-    ) -> Result<(Params, ParameterCount), DriverError> {
-        self.session.encode(sql, params)
-    }
-
     async fn run_execute(&mut self, sql: &str, params: Params) -> Result<ExecResult, DriverError> {
         self.ready(sql).await?;
         let result = self.session.run_execute(sql, params).await;
@@ -202,8 +192,7 @@ impl Transaction {
         statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
     ) -> Result<ExecResult, DriverError> {
         let statements = check_all(statements)?;
-        self.undo_dropped().await?;
-        self.alive()?;
+        self.prepare_next().await?;
         if statements.is_empty() {
             return Ok(ExecResult::default());
         }
@@ -217,8 +206,7 @@ impl Transaction {
         statements: impl IntoIterator<Item = impl Into<BatchStatement>>,
     ) -> Result<Vec<BatchResult>, DriverError> {
         let statements = check_all(statements)?;
-        self.undo_dropped().await?;
-        self.alive()?;
+        self.prepare_next().await?;
         if statements.is_empty() {
             return Ok(Vec::new());
         }
@@ -269,8 +257,7 @@ impl Transaction {
     }
 
     pub(super) async fn end_with(&mut self, outcome: &[u8]) -> Result<(), DriverError> {
-        self.undo_dropped().await?;
-        self.alive()?;
+        self.prepare_next().await?;
         if !outcome.is_empty() {
             let result = self.session.set_outcome(outcome).await;
             self.noted(result)?;
@@ -300,25 +287,25 @@ impl Transaction {
             let text = "a transaction ends by commit(), rollback() or a drop";
             return Err(DriverError::Invalid(text.to_owned()));
         }
-        self.undo_dropped().await?;
-        self.alive()
+        self.prepare_next().await
     }
 
     async fn control(&mut self, sql: &str) -> Result<(), DriverError> {
-        self.undo_dropped().await?;
-        self.alive()?;
+        self.prepare_next().await?;
         let result = self.session.execute(sql, ()).await.map(drop);
         self.noted(result)
     }
 
-    async fn undo_dropped(&mut self) -> Result<(), DriverError> {
-        let Some(depth) = self.undo else { return Ok(()) };
-        self.alive()?;
-        self.session.execute(&undo(depth), ()).await?;
-        // `undo` is cleared only after success. So after a failure or a dropped future, no
-        // statement can run with the savepoint's changes still in place.
-        self.undo = None;
-        Ok(())
+    /// Undoes a dropped savepoint. Fails if the transaction is lost.
+    async fn prepare_next(&mut self) -> Result<(), DriverError> {
+        if let Some(depth) = self.undo {
+            self.alive()?;
+            self.session.execute(&undo(depth), ()).await?;
+            // `undo` is cleared only after success. So after a failure or a dropped future, no
+            // statement can run with the savepoint's changes still in place.
+            self.undo = None;
+        }
+        self.alive()
     }
 
     fn noted<T>(&mut self, result: Result<T, DriverError>) -> Result<T, DriverError> {

@@ -11,11 +11,11 @@ use tokio::time::Instant;
 
 use super::closure::take;
 use super::{Begin, ClosureTransaction, Transaction};
-use crate::database::{Database, Shape, refuse_control};
+use crate::database::{Database, effect_without_control};
 use crate::retry::attempt::Effect;
 use crate::retry::op::Op;
 use crate::transport::leader::Backoff;
-use crate::types::params::IntoParams;
+use crate::types::params::{IntoParams, encode_counted};
 use crate::{Client, DriverError, ExecResult, RequestId, Rows};
 use quire_base::{Fate, ReadLevel};
 
@@ -68,7 +68,7 @@ impl Database {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<ExecResult, DriverError> {
-        let (params, count) = self.encode(sql, params)?;
+        let (params, count) = encode_counted(sql, params)?;
         let op = Op::Exec(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
         let answer = self.client().inner.run(call, &op).await;
@@ -84,7 +84,7 @@ impl Database {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<Rows, DriverError> {
-        let (params, count) = self.encode(sql, params)?;
+        let (params, count) = encode_counted(sql, params)?;
         let op = Op::Query(sql.into(), params);
         let call = self.call(check_one(sql)?, false).with_id(Some(id));
         self.client().inner.collect(call, &op).await.map_err(|error| count.explain(sql, error))
@@ -179,10 +179,7 @@ impl Database {
 
 /// Checks that the text is one statement that neither begins nor ends a transaction.
 fn check_one(sql: &str) -> Result<Effect, DriverError> {
-    let Shape { effect, controls } = Shape::of(sql);
-    if controls {
-        return Err(refuse_control());
-    }
+    let effect = effect_without_control(sql)?;
     if effect == Effect::Script {
         let text = "a request id goes with one statement, or with a transaction";
         return Err(DriverError::Invalid(text.to_owned()));

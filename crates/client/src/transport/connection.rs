@@ -38,7 +38,7 @@ use crate::wire::{
     code,
 };
 use crate::{Options, Outcome};
-use quire_base::{Freshness, limits, phrases};
+use quire_base::{Freshness, limits, millis, phrases};
 
 /// A server's answer to the Hello request, which asks for Quire's extension of the dqlite protocol.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -284,13 +284,14 @@ impl Connection {
         self.response(deadline).await
     }
 
-    /// Sends a statement together with its request id, and reads the first message of its answer.
+    /// Like [`Connection::request`], but sends the statement's request id with it, if it has one.
     pub(crate) async fn request_once(
         &mut self,
-        sending: &Sending<'_>,
+        sending: Option<&Sending<'_>>,
         request: &Request,
         deadline: Instant,
     ) -> Result<Response, Fault> {
+        let Some(sending) = sending else { return self.request(request, deadline).await };
         if self.last_answer_at.elapsed() > ID_AFTER_ANSWER_MAX {
             let asked = self.request(&Request::Leader, deadline).await;
             asked.map_err(|fault| Fault::NotSent(fault.cause().to_owned()))?;
@@ -521,8 +522,7 @@ impl Connection {
             && matches!(self.extension, Extension::Present(_))
         {
             // The server reads `max_staleness_ms` = 0 as "no limit", so a limit is at least 1 ms.
-            let millis = |max: Duration| u64::try_from(max.as_millis()).unwrap_or(u64::MAX).max(1);
-            let max_staleness_ms = level.staleness_max.map_or(0, millis);
+            let max_staleness_ms = level.staleness_max.map_or(0, |max| millis(max).max(1));
             let request = Request::ReadLevel { level: level.level.code(), max_staleness_ms };
             match self.request(&request, deadline).await? {
                 Response::Empty => self.level = Some(level),

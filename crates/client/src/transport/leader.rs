@@ -262,10 +262,7 @@ impl Leaders {
         let search = async move {
             let deadline = Instant::now() + self.options.call_timeout;
             let found = self.search(None, deadline).await;
-            let (address, connection) = match found {
-                Some((address, connection)) => (Some(address), Some(connection)),
-                None => (None, None),
-            };
+            let address = found.as_ref().map(|(address, _)| address.clone());
             {
                 let mut state = self.state.lock();
                 state.current.clone_from(&address);
@@ -275,12 +272,12 @@ impl Leaders {
                     state.members.note_leader(leader);
                 }
             }
-            match (&address, connection) {
-                (Some(leader), Some(connection)) => {
+            match found {
+                Some((leader, connection)) => {
                     tracing::debug!(%leader, "found the leader");
                     self.clone().refresh(connection);
                 }
-                _ => self.counters.searches_failed.add(),
+                None => self.counters.searches_failed.add(),
             }
             address
         };

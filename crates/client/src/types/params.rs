@@ -6,6 +6,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
+use super::parameter_count::ParameterCount;
 use crate::wire::{Params, Text, Value};
 use crate::{DriverError, sql};
 
@@ -29,6 +30,16 @@ pub(crate) fn encode(sql: &str, params: impl IntoParams) -> Result<Params, Drive
         }
     }
     Ok(Params::new(values.iter().map(Value::as_ref)))
+}
+
+/// Like [`encode`], but also refuses a call that lacks a value.
+pub(crate) fn encode_counted(
+    sql: &str,
+    params: impl IntoParams,
+) -> Result<(Params, ParameterCount), DriverError> {
+    let params = encode(sql, params)?;
+    let count = ParameterCount::check(sql, &params)?;
+    Ok((params, count))
 }
 
 /// Builds the `Vec<Value>` of a statement's parameters: `params![1, "two", None::<i64>]`.

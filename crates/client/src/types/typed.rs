@@ -421,17 +421,6 @@ impl<'r> RowDe<'r> {
             _ => Err(Mismatch::new("a single value needs a row of one column".to_owned())),
         }
     }
-
-    fn tuple<V: Visitor<'r>>(self, len: usize, visitor: V) -> Result<V::Value, Mismatch> {
-        if self.is_time_for::<V>() {
-            return self.single(ValueDe::deserialize_any, visitor);
-        }
-        let columns = self.0.columns.len();
-        if len != columns {
-            return Err(Mismatch::new(format!("a row of {columns} columns is no tuple of {len}")));
-        }
-        visitor.visit_seq(self.fields())
-    }
 }
 
 macro_rules! single {
@@ -498,7 +487,14 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
-        self.tuple(len, visitor)
+        if self.is_time_for::<V>() {
+            return self.single(ValueDe::deserialize_any, visitor);
+        }
+        let columns = self.0.columns.len();
+        if len != columns {
+            return Err(Mismatch::new(format!("a row of {columns} columns is no tuple of {len}")));
+        }
+        visitor.visit_seq(self.fields())
     }
 
     fn deserialize_tuple_struct<V: Visitor<'r>>(
@@ -507,7 +503,7 @@ impl<'r> Deserializer<'r> for RowDe<'r> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, Mismatch> {
-        self.tuple(len, visitor)
+        self.deserialize_tuple(len, visitor)
     }
 
     fn deserialize_enum<V: Visitor<'r>>(

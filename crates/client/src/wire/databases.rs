@@ -270,14 +270,12 @@ pub(super) fn put_schedules(out: &mut BytesMut, schedules: &[ScheduleStatus]) {
 }
 
 pub(super) fn read_schedules(reader: &mut Fields<'_>) -> Result<Vec<ScheduleStatus>, WireError> {
-    let mut schedules = Vec::new();
-    for _ in 0..reader.u64("a count of schedules")? {
-        schedules.push(ScheduleStatus {
+    reader.list("a count of schedules", |reader| {
+        Ok(ScheduleStatus {
             schedule: Schedule::read(reader)?,
             succeeded_ms: reader.u64("a time")?,
             member: reader.u64("a node id")?,
             error: text(reader, "a text")?,
-        });
-    }
-    Ok(schedules)
+        })
+    })
 }

@@ -2,10 +2,9 @@
 //! the connection without an answer. After a malformed frame, the bytes that follow may be wrong
 //! too.
 //!
-//! *Invariant*: every error has a [`WireError::answer`] and a [`WireError::fate`].
+//! *Invariant*: every error has a [`WireError::answer`].
 
 use super::code;
-use quire_base::Fate;
 
 /// Reaction of a server to a request that it cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,10 +81,5 @@ impl WireError {
             | WireError::Malformed(_)
             | WireError::UnknownResponse(_) => Answer::Close,
         }
-    }
-
-    /// Always returns [`Fate::Reject`], because every server would refuse the same bytes.
-    pub fn fate(&self) -> Fate {
-        Fate::Reject
     }
 }

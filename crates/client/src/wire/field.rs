@@ -88,6 +88,15 @@ impl<'a> Fields<'a> {
         let len = usize::try_from(len).map_err(|_| WireError::Truncated(field))?;
         self.padded(len, 0, field)
     }
+
+    /// Reads a count, and then that many items. Allocates only for the items that the body has.
+    pub(super) fn list<T>(
+        &mut self,
+        count_field: &'static str,
+        read: impl Fn(&mut Fields<'a>) -> Result<T, WireError>,
+    ) -> Result<Vec<T>, WireError> {
+        (0..self.u64(count_field)?).map(|_| read(self)).collect()
+    }
 }
 
 pub(super) fn find_nul(bytes: &[u8]) -> Option<usize> {

@@ -11,7 +11,7 @@ use std::num::NonZeroU64;
 use bytes::{BufMut, Bytes, BytesMut};
 
 use super::databases::{DatabaseVersion, ScheduleStatus, put_schedules, read_schedules};
-use super::error::{Answer, WireError};
+use super::error::WireError;
 use super::field::{Fields, len_u64, padding, put_blob, put_text};
 use super::files::put_file_head;
 use super::frame::{self, Frame};
@@ -316,14 +316,6 @@ impl Response {
         Response::Failure { code, message: message.into() }
     }
 
-    /// Creates the Failure for an [`Answer`]; `None` if the server closes the connection instead.
-    pub fn for_answer(answer: Answer) -> Option<Response> {
-        match answer {
-            Answer::Close => None,
-            Answer::Failure { code, text } => Some(Response::failure(code, text)),
-        }
-    }
-
     /// Returns the type on the wire.
     pub fn kind(&self) -> u8 {
         match self {
@@ -508,21 +500,17 @@ fn put_nodes(out: &mut BytesMut, nodes: &[NodeInfo]) {
 }
 
 fn read_nodes(reader: &mut Fields<'_>, roles: bool) -> Result<Vec<NodeInfo>, WireError> {
-    let count = reader.u64("a count of nodes")?;
-    let mut nodes = Vec::new();
-    for _ in 0..count {
-        nodes.push(NodeInfo {
+    reader.list("a count of nodes", |reader| {
+        Ok(NodeInfo {
             id: reader.u64("a node id")?,
             address: reader.text("an address")?.into(),
             role: if roles { Some(reader.u64("a role")?) } else { None },
-        });
-    }
-    Ok(nodes)
+        })
+    })
 }
 
 fn read_names(reader: &mut Fields<'_>) -> Result<Vec<Text>, WireError> {
-    let count = reader.u64("a count of databases")?;
-    (0..count).map(|_| reader.text("a database name").map(Text::from)).collect()
+    reader.list("a count of databases", |reader| reader.text("a database name").map(Text::from))
 }
 
 fn put_status(out: &mut BytesMut, status: &Status) {
@@ -584,14 +572,11 @@ fn put_files(out: &mut BytesMut, files: &[File]) {
 }
 
 fn read_files(body: &Bytes, reader: &mut Fields<'_>) -> Result<Vec<File>, WireError> {
-    let count = reader.u64("a count of files")?;
-    let mut files = Vec::new();
-    for _ in 0..count {
+    reader.list("a count of files", |reader| {
         let name = reader.text("a file name")?.into();
         let content = body.slice_ref(reader.blob("a file")?);
-        files.push(File { name, content });
-    }
-    Ok(files)
+        Ok(File { name, content })
+    })
 }
 
 fn put_digest(out: &mut BytesMut, digest: &Digest) {

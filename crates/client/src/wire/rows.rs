@@ -83,11 +83,6 @@ impl RowsEncoder {
     /// Default size in bytes at which a message is full.
     pub const BATCH_BYTES: usize = 64 << 10;
 
-    /// Returns a server's answer to a query with a row that is too long.
-    pub fn too_long() -> super::Answer {
-        super::Answer::Failure { code: super::code::TOOBIG, text: super::code::TOO_BIG_TEXT }
-    }
-
     /// Creates an encoder for a result with these columns.
     pub fn new<'a>(names: impl IntoIterator<Item = &'a [u8]>) -> RowsEncoder {
         let mut head = BytesMut::with_capacity(8 * WORD);
@@ -125,11 +120,6 @@ impl RowsEncoder {
     /// Sends each message with many rows as a message Columns.
     pub fn allow_columns(&mut self) {
         self.takes_columns = true;
-    }
-
-    /// Returns the number of columns.
-    pub fn columns(&self) -> usize {
-        self.columns
     }
 
     /// Returns the number of rows in the unfinished message.
@@ -251,11 +241,7 @@ impl<'a> RowsDecoder<'a> {
     /// Reads the column names from a message's body.
     pub fn new(body: &'a [u8]) -> Result<RowsDecoder<'a>, WireError> {
         let mut reader = Fields::new(body);
-        let count = reader.u64("a count of columns")?;
-        let mut names = Vec::new();
-        for _ in 0..count {
-            names.push(reader.text("a column name")?);
-        }
+        let names = reader.list("a count of columns", |reader| reader.text("a column name"))?;
         Ok(RowsDecoder { names, reader })
     }
 

@@ -119,8 +119,7 @@ fn golden_frames() {
             }
             ["failure", code] => {
                 let error = Request::decode(&frame(&bytes)).unwrap_err();
-                let answer = Response::for_answer(error.answer()).unwrap();
-                let Response::Failure { code: got, .. } = answer else { panic!("{name}") };
+                let Answer::Failure { code: got, .. } = error.answer() else { panic!("{name}") };
                 assert_eq!(got, code.parse::<u64>().unwrap(), "{name}");
             }
             ["bind"] => match Request::decode(&frame(&bytes)).unwrap() {

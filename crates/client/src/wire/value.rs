@@ -12,7 +12,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::code;
 use super::error::{Answer, WireError};
 use super::field::{Fields, WORD, find_nul, len_u64, padding, put_blob, put_text_without_nul};
-use quire_base::Fate;
 
 pub use crate::types::value::{Text, Value, ValueRef};
 
@@ -118,17 +117,6 @@ pub enum Declared {
 }
 
 impl Declared {
-    /// Returns `value` with the type code of a column that is declared like this. Any integer
-    /// other than 0 becomes `true` in a BOOLEAN column.
-    pub fn show(self, value: ValueRef<'_>) -> ValueRef<'_> {
-        match (self, value) {
-            (Declared::Time, ValueRef::Integer(seconds)) => ValueRef::UnixTime(seconds),
-            (Declared::Time, ValueRef::Text(text)) => ValueRef::Iso8601(text),
-            (Declared::Boolean, ValueRef::Integer(value)) => ValueRef::Boolean(value != 0),
-            (_, value) => value,
-        }
-    }
-
     /// Returns the variant for a declared type. The whole name must match, ignoring case. So
     /// `DATETIME(6)` gives `Plain`.
     pub fn of(declared: Option<&str>) -> Declared {
@@ -166,11 +154,6 @@ impl BadParameter {
     /// Returns the failure that the server sends to the client for this error.
     pub fn answer(self) -> Answer {
         Answer::Failure { code: code::ERROR, text: code::BIND_PARAMETERS }
-    }
-
-    /// Returns [`Fate::Reject`]: the request itself is wrong.
-    pub fn fate(self) -> Fate {
-        Fate::Reject
     }
 }
 
@@ -325,13 +308,6 @@ pub struct ParamsIter<'a> {
     codes: std::slice::Iter<'a, u8>,
     reader: Fields<'a>,
     failed: bool,
-}
-
-impl ParamsIter<'_> {
-    /// Returns the number of parameters that were not read yet.
-    pub fn left(&self) -> usize {
-        self.codes.len()
-    }
 }
 
 impl<'a> Iterator for ParamsIter<'a> {
