@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::error::{Error, failed};
+use crate::error::Error;
 use crate::location::Location;
 
 pub(crate) const FILE: &str = "run-as-written";
@@ -20,18 +20,9 @@ pub(crate) fn read(dir: &Location) -> Result<BTreeSet<String>, Error> {
 /// Reads the file `list`, which names one file of its folder on each line.
 pub(crate) fn read_list(dir: &Location, list: &str) -> Result<BTreeSet<String>, Error> {
     let path = dir.join(list);
-    let text = match path.read_lines() {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(failed(path.path(), &error)),
-    };
-
     let mut listed = BTreeSet::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
-        if !dir.join(line).is_file() {
+    for (number, line) in path.read_items()?.unwrap_or_default() {
+        if !dir.join(&line).is_file() {
             return Err(Error::File(format!(
                 "{}: line {number} names {line:?}, which is no file of the folder",
                 path.path().display()

@@ -6,8 +6,6 @@
 //!
 //! *Invariant*: callers tell errors apart by the variant ([`Error::root`]), never by the text.
 
-use std::path::Path;
-
 use quire_base::Fate;
 use quire_base::phrases;
 use quire_client::DriverError;
@@ -330,11 +328,6 @@ impl Error {
             None => Fate::Reject,
         }
     }
-}
-
-/// Returns the error for a file that cannot be read.
-pub(crate) fn failed(path: &Path, error: &std::io::Error) -> Error {
-    Error::File(format!("{}: {error}", path.display()))
 }
 
 pub(crate) trait Context<T> {

@@ -509,13 +509,10 @@ impl Cluster {
                 Err(Error::Database(error)) if error.kind == DatabaseErrorKind::NoLeader => error,
                 done => return done,
             };
-            match attempt {
-                0..=5 => tracing::debug!(attempt, %error, "the cluster database does not answer"),
-                6..=15 => tracing::warn!(attempt, %error, "the cluster database does not answer"),
-                more if more.is_multiple_of(5) => {
-                    tracing::warn!(attempt, %error, "the cluster database does not answer");
-                }
-                _ => {}
+            if attempt <= 5 {
+                tracing::debug!(attempt, %error, "the cluster database does not answer");
+            } else if attempt <= 15 || attempt.is_multiple_of(5) {
+                tracing::warn!(attempt, %error, "the cluster database does not answer");
             }
             self.inner.parts.sleeper.sleep(PING_PAUSE.min(deadline.left())).await;
             if deadline.left().is_zero() {

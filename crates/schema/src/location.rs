@@ -8,6 +8,9 @@ use std::path::{Component, Path, PathBuf};
 
 use include_dir::{Dir, DirEntry};
 
+use crate::error::Error;
+use quire_base::text;
+
 #[derive(Clone)]
 pub(crate) struct Location {
     path: PathBuf,
@@ -58,19 +61,40 @@ impl Location {
     }
 
     /// See [`quire_base::text::read`].
-    pub(crate) fn read(&self) -> io::Result<String> {
-        match self.embedded {
-            Some(folder) => quire_base::text::decode(self.bytes_in(folder)?),
-            None => quire_base::text::read(&self.path),
-        }
+    pub(crate) fn read(&self) -> Result<String, Error> {
+        let content = match self.embedded {
+            Some(folder) => self.bytes_in(folder).and_then(text::decode),
+            None => text::read(&self.path),
+        };
+        content.map_err(|error| self.failed(&error))
     }
 
     /// See [`quire_base::text::read_lines`].
-    pub(crate) fn read_lines(&self) -> io::Result<String> {
+    pub(crate) fn read_lines(&self) -> Result<String, Error> {
+        self.tidy_text().map_err(|error| self.failed(&error))
+    }
+
+    /// Reads a file with one item on each line. Returns each item with the number of its line, or
+    /// `None` if the file is missing. Skips empty lines, and comments that begin with `#`.
+    pub(crate) fn read_items(&self) -> Result<Option<Vec<(usize, String)>>, Error> {
+        let content = match self.tidy_text() {
+            Ok(content) => content,
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Err(error) => return Err(self.failed(&error)),
+        };
+        let lines = (1..).zip(content.lines().map(|line| line.trim().to_owned()));
+        Ok(Some(lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')).collect()))
+    }
+
+    fn tidy_text(&self) -> io::Result<String> {
         match self.embedded {
-            Some(_) => Ok(quire_base::text::tidy(&self.read()?)),
-            None => quire_base::text::read_lines(&self.path),
+            Some(folder) => Ok(text::tidy(&text::decode(self.bytes_in(folder)?)?)),
+            None => text::read_lines(&self.path),
         }
+    }
+
+    pub(crate) fn failed(&self, error: &io::Error) -> Error {
+        Error::File(format!("{}: {error}", self.path.display()))
     }
 
     /// Returns all names in this directory, in no order.

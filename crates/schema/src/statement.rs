@@ -39,6 +39,11 @@ pub(super) fn tokens(statement: &str) -> Vec<Token<'_>> {
     lexer::tokens(statement).filter(|text| *text != ";").map(Token::new).collect()
 }
 
+/// Returns the comments of a text that begin with `--`.
+pub(super) fn line_comments(text: &str) -> impl Iterator<Item = &str> {
+    lexer::with_comments(text).filter(|token| token.starts_with("--")).map(str::trim_end)
+}
+
 /// Returns the name at the start of `tokens`, without its schema, and the tokens after the name.
 fn split_name<'a, 't>(tokens: &'t [Token<'a>]) -> Option<(&'a str, &'t [Token<'a>])> {
     match tokens {

@@ -81,7 +81,7 @@ pub(super) async fn of_application(tx: &mut dyn Tx) -> Result<Vec<String>, Error
     let sql = "SELECT name FROM sqlite_master WHERE type = 'table' \
                AND name NOT GLOB 'sqlite_*' AND name NOT GLOB '_quire_*'";
     let mut tables: Vec<String> = rows(tx, sql, params![]).await?;
-    let has_old_names = tx.gate_sql("quire_nodes") == "nodes";
+    let has_old_names = super::old_names::are_translated(tx);
     let is_old = |name: &str| has_old_names && GATE.iter().chain(&UNUSED).any(|old| *old == name);
     tables.retain(|name| !is_own(name) && !is_old(name));
     Ok(tables)

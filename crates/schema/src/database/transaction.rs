@@ -8,9 +8,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::retry::Deadline;
-use super::{Answer, Database, Tx, end};
-use crate::{DatabaseError, DatabaseErrorKind, Error, with_present_names};
-use quire_client::{Rows, Value};
+use super::{Database, Tx, end};
+use crate::{DatabaseErrorKind, Error, with_present_names};
 
 /// Shared cell that gets the transaction back when the closure drops its [`Work`].
 type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
@@ -18,14 +17,14 @@ type Returned = Arc<Mutex<Option<Box<dyn Tx>>>>;
 /// Transaction that a closure of [`Cluster::transaction`](crate::Cluster::transaction) owns. That
 /// method commits or rolls back after the closure has dropped this value.
 pub struct Work {
-    tx: Box<dyn Tx>,
+    tx: Option<Box<dyn Tx>>,
     returned: Returned,
 }
 
 impl Work {
     fn new(tx: Box<dyn Tx>) -> (Work, Returned) {
         let returned = Returned::default();
-        (Work { tx, returned: Arc::clone(&returned) }, returned)
+        (Work { tx: Some(tx), returned: Arc::clone(&returned) }, returned)
     }
 }
 
@@ -33,45 +32,19 @@ impl std::ops::Deref for Work {
     type Target = dyn Tx;
 
     fn deref(&self) -> &(dyn Tx + 'static) {
-        &*self.tx
+        self.tx.as_deref().expect("only `drop` takes the transaction")
     }
 }
 
 impl std::ops::DerefMut for Work {
     fn deref_mut(&mut self) -> &mut (dyn Tx + 'static) {
-        &mut *self.tx
+        self.tx.as_deref_mut().expect("only `drop` takes the transaction")
     }
 }
 
 impl Drop for Work {
     fn drop(&mut self) {
-        let tx = std::mem::replace(&mut self.tx, Box::new(Gone));
-        *self.returned.lock() = Some(tx);
-    }
-}
-
-/// Placeholder that stays in a dropped [`Work`] after the real transaction was moved out.
-struct Gone;
-
-fn gone<T: Send + 'static>() -> Answer<'static, T> {
-    Box::pin(std::future::ready(Err(DatabaseError::refused("the transaction has ended"))))
-}
-
-impl Tx for Gone {
-    fn execute<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, u64> {
-        gone()
-    }
-
-    fn query<'a>(&'a mut self, _: &'a str, _: Vec<Value>) -> Answer<'a, Rows> {
-        gone()
-    }
-
-    fn commit(self: Box<Self>) -> Answer<'static, ()> {
-        gone()
-    }
-
-    fn rollback(self: Box<Self>) -> Answer<'static, ()> {
-        gone()
+        *self.returned.lock() = self.tx.take();
     }
 }
 

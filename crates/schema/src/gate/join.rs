@@ -13,8 +13,9 @@ use super::{
     publish, write_detail,
 };
 use crate::database::Tx;
-use crate::database::query::{count_own, execute, rows, update_one};
+use crate::database::query::{count_own, execute, rows};
 use crate::error::{Context, Error};
+use crate::nodes;
 use quire_client::{Value, params};
 
 /// Identity of this node, with which the gate writes the node's row.
@@ -53,9 +54,7 @@ pub(crate) async fn register(
     };
     if row.name != own.name || row.address != own.address {
         check_names(tx, own).await?;
-        let sql = "UPDATE quire_nodes SET name = ?, address = ? WHERE id = ?";
-        let params = params![&own.name, &own.address, own.id()];
-        update_one(tx, sql, params).await.within("failed to update node")?;
+        nodes::update(tx, own.id, &own.name, &own.address).await.within("failed to update node")?;
     }
     let published = publish(tx, "id", Value::from(own.id()), level).await;
     published.map(drop).within("failed to update node version info")

@@ -14,8 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{Cluster, Inner};
 use crate::database::query::{execute, rows};
-use crate::database::retry::Deadline;
-use crate::database::retry::Retries;
+use crate::database::retry::{Deadline, Retries};
 use crate::database::transaction::run;
 use crate::database::{Database, Replicated, Tx};
 use crate::error::{DatabaseError, DatabaseErrorKind, Error};

@@ -11,7 +11,7 @@ use super::order::{self, Journal};
 use super::settings;
 use super::versions::Versions;
 use crate::as_written;
-use crate::error::{Error, failed};
+use crate::error::Error;
 use crate::location::Location;
 use crate::placeholders::{self, Values};
 use crate::schema::Update;
@@ -381,7 +381,7 @@ impl File {
         if !name.to_ascii_lowercase().ends_with(".sql") || !path.is_file() {
             return Err(refused(&name, "is no file that ends in .sql"));
         }
-        let text = path.read().map_err(|error| failed(path.path(), &error))?;
+        let text = path.read()?;
         let objection = settings::objection(dir, &name)?;
         Ok(File { text: Some(text), down, objection, ..File::without_text(name, number) })
     }

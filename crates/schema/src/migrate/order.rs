@@ -11,7 +11,7 @@ use super::entries;
 use super::folder::{File, Folder, Selection};
 use super::number::{self, Date, Number};
 use crate::as_written;
-use crate::error::{Error, failed};
+use crate::error::Error;
 use crate::location::Location;
 use crate::statement::is_listed;
 
@@ -50,7 +50,7 @@ impl Journal {
         if !path.exists() {
             return Ok(journal);
         }
-        let text = path.read_lines().map_err(|error| failed(path.path(), &error))?;
+        let text = path.read_lines()?;
         let stored: StoredJournal = serde_json::from_str(&text).map_err(|error| {
             Error::File(format!("{} is no journal of drizzle: {error}", path.path().display()))
         })?;

@@ -4,7 +4,7 @@
 //! `--skip` names the settings.
 
 use crate::as_written;
-use crate::error::{Error, failed};
+use crate::error::Error;
 use crate::location::Location;
 
 /// Settings that describe what we do anyway, in lower case and without blanks.
@@ -26,7 +26,7 @@ pub(super) fn objection(dir: &Location, name: &str) -> Result<Option<String>, Er
     if !path.is_file() {
         return Ok(None);
     }
-    let text = path.read_lines().map_err(|error| failed(path.path(), &error))?;
+    let text = path.read_lines()?;
     let matters = |line: &&str| {
         let setting: String = line.to_ascii_lowercase().split_whitespace().collect();
         !setting.is_empty() && !setting.starts_with('#') && !HARMLESS.contains(&setting.as_str())

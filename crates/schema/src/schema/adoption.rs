@@ -57,8 +57,7 @@ impl Schema {
             journal: &Journal::default(),
         };
         let first_run = "SELECT CAST(min(updated_at) AS INTEGER) FROM quire_schema";
-        let first_run = tx.gate_sql(first_run).into_owned();
-        let since: Option<i64> = rows(tx, &first_run, params![]).await?.pop().flatten();
+        let since: Option<i64> = rows(tx, first_run, params![]).await?.pop().flatten();
         let takeover = Takeover::read(tx, &files, "", since.filter(|_| applied > 0)).await?;
         if !takeover.has_content() {
             return Ok(Baseline::Unused);

@@ -9,7 +9,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use super::update::Module;
-use crate::error::{Context, Error, failed};
+use crate::error::{Context, Error};
 use crate::location::Location;
 use crate::migrate::{Folder, Selection};
 use crate::sections::overrides;
@@ -41,7 +41,7 @@ pub(super) fn parse_name(file: &str) -> Result<u64, Error> {
 /// Returns the sorted names in a directory, without hidden files and editors' leftovers.
 pub(crate) fn names(dir: &Location) -> Result<Vec<OsString>, Error> {
     let mut names = Vec::new();
-    for name in dir.list().map_err(|error| failed(dir.path(), &error))? {
+    for name in dir.list().map_err(|error| dir.failed(&error))? {
         let text = name.to_string_lossy();
         let is_leftover = text.rsplit_once('.').is_some_and(|(_, end)| is_listed(end, LEFTOVERS));
         if !(text.starts_with('.') || text.ends_with(['~', '#']) || is_leftover) {
@@ -147,9 +147,7 @@ impl Module {
                 let text = format!("{} has more than {FILES_MAX} updates", dir.path().display());
                 return Err(Error::File(text));
             }
-            let path = dir.join(file);
-            let text = path.read().map_err(|error| failed(path.path(), &error))?;
-            files.push((file.to_owned(), text));
+            files.push((file.to_owned(), dir.join(file).read()?));
         }
 
         let mut module = Module::files(name, files)?;
@@ -194,17 +192,9 @@ pub fn read_extensions(path: &Path) -> Result<Extensions, Error> {
 }
 
 fn read_extensions_at(file: &Location) -> Result<Extensions, Error> {
-    let path = file.path();
     let mut extensions = Extensions::new();
-    let text = match file.read_lines() {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(failed(path, &error)),
-    };
-    for (line, name) in (1..).zip(text.lines().map(str::trim)) {
-        if !name.is_empty() && !name.starts_with('#') {
-            extensions.register([name]).within(format!("{}: line {line}", path.display()))?;
-        }
+    for (line, name) in file.read_items()?.unwrap_or_default() {
+        extensions.register([name]).within(format!("{}: line {line}", file.path().display()))?;
     }
     Ok(extensions)
 }

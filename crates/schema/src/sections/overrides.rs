@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use super::DownSection;
-use crate::error::{Error, failed};
+use crate::error::Error;
 use crate::location::Location;
 
 pub(crate) const FILE: &str = "down-sections";
@@ -19,20 +19,13 @@ pub(crate) const FILE: &str = "down-sections";
 /// Returns the down section of each listed file. A folder without the file lists none.
 pub(crate) fn read(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
     let path = dir.join(FILE);
-    let text = match path.read_lines() {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return check_name(dir),
-        Err(error) => return Err(failed(path.path(), &error)),
-    };
+    let Some(lines) = path.read_items()? else { return check_name(dir) };
 
     let mut listed = BTreeMap::new();
-    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
-        if line.is_empty() || line.starts_with('#') {
-            continue;
-        }
+    for (number, line) in lines {
         let refused =
             |cause: &str| Error::File(format!("{}: line {number} {cause}", path.path().display()));
-        let Some((name, down)) = parse(line) else {
+        let Some((name, down)) = parse(&line) else {
             return Err(refused("must be a file's name, and then `none` or the number of a line"));
         };
         if !dir.join(name).is_file() {

@@ -4,8 +4,8 @@
 
 use super::Script;
 use crate::error::DatabaseError;
+use crate::statement::line_comments;
 use quire_client::params;
-use quire_client::sql::lexer;
 
 enum Condition {
     /// It fails, or we cannot evaluate it.
@@ -18,18 +18,14 @@ enum Condition {
     },
 }
 
-fn comments(text: &str) -> impl Iterator<Item = &str> {
-    lexer::with_comments(text).filter(|token| token.starts_with("--")).map(str::trim_end)
-}
-
 pub(super) fn is_changelog(text: &str) -> bool {
-    comments(text).any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"))
+    line_comments(text).any(|comment| comment.to_ascii_lowercase().contains("liquibase formatted"))
 }
 
 impl Script<'_> {
     /// Checks the conditions in `text`, which ends with the statement that runs next.
     pub(super) async fn check_conditions(&mut self, text: &str) -> Result<(), DatabaseError> {
-        let comments: Vec<&str> = comments(text).collect();
+        let comments: Vec<&str> = line_comments(text).collect();
         for comment in comments {
             let holds = match condition(comment) {
                 None => true,

@@ -12,7 +12,7 @@ use crate::foreign_keys;
 use crate::placeholders::{self, Need};
 use crate::schema::rebuild::Rebuilds;
 use crate::schema::refill::{self, Refill, Spared};
-use crate::statement::{self, Use, is_listed};
+use crate::statement::{self, Use, is_listed, line_comments};
 use crate::tables;
 use quire_base::sql::counters::Counter;
 use quire_client::Value;
@@ -57,12 +57,12 @@ impl Script<'_> {
             ))?;
         }
 
-        let comments = || lexer::with_comments(text).filter(|token| token.starts_with("--"));
+        let has_comment = |part| line_comments(text).any(|comment| comment.contains(part));
         if liquibase::is_changelog(text) && lexer::tokens(text).any(|token| token.contains("${")) {
             let cure = if self.is_migration { "pass --placeholder" } else { "write its value" };
             self.object(format!("a property of Liquibase would stay text: {cure}"))?;
         }
-        if comments().any(|comment| comment.contains("atlas:txtar")) {
+        if has_comment("atlas:txtar") {
             self.object(
                 "all parts of this archive of Atlas would run, whatever its checks find: keep only \
                  the SQL that must run"
@@ -85,11 +85,11 @@ impl Script<'_> {
                  of Quire's own history: use a query instead"
             ))?;
         }
-        let is_of_play = comments().any(|comment| comment.contains("!Ups"));
+        let is_of_play = has_comment("!Ups");
         if is_of_play && lexer::tokens(text).any(|token| token.contains(";;")) {
             self.object("Play's escape ;; would stay as it is: write one semicolon".to_owned())?;
         }
-        let is_of_tern = comments().any(|comment| comment.contains("create above / drop below"));
+        let is_of_tern = has_comment("create above / drop below");
         if is_of_tern && text.contains("{{") {
             self.object(
                 "tern's template {{ }} would stay as it is: write its result into the file"
@@ -121,8 +121,7 @@ impl Script<'_> {
 
     /// Objects to a checkpoint of Atlas, unless it begins a database. Atlas runs it only then.
     pub(super) async fn check_checkpoint(&mut self, text: &str) -> Result<(), Error> {
-        let is_marker = |token: &str| token.starts_with("--") && token.contains("atlas:checkpoint");
-        if lexer::with_comments(text).any(is_marker)
+        if line_comments(text).any(|comment| comment.contains("atlas:checkpoint"))
             && tables::of_application(self.tx).await?.iter().any(|it| it != "quire_migrations")
         {
             let cause = "this checkpoint of Atlas would repeat the files before it: leave out \
