@@ -415,7 +415,7 @@ impl Schema {
                 } else {
                     let done = self.run(of, update, tx).await;
                     done.map_err(|error| explain_failure(error, &ran, skipped_down))
-                        .within(format!("failed to apply update {current}"))?;
+                        .within(failed_to_apply(update, version, of))?;
                     ran.extend(update.up_section().map(|text| (name, text)));
                     if update.has_down_section() {
                         skipped_down = Some(name);
@@ -453,6 +453,17 @@ impl Schema {
         let Some(hook) = &self.hook else { return Ok(()) };
         hook(change, tx).await.within(format!("failed to execute hook (version {change})"))
     }
+}
+
+/// Returns the start of the error of `update`, which has the number `version` in its module.
+fn failed_to_apply(update: &Update, version: u64, module: &str) -> String {
+    let which = match update.name() {
+        "" => format!("update {version}"),
+        name if update.is_function() => format!("update {name}"),
+        // The errors of SQL begin with the name of their file.
+        _ => "an update".to_owned(),
+    };
+    format!("failed to apply {which} of module {module}")
 }
 
 /// SQLite checks a deferred foreign key at the commit, and names no table there.
