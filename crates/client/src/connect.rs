@@ -107,7 +107,7 @@ struct Settings {
 }
 
 impl Settings {
-    /// Takes one `key=value`.
+    /// Applies one `key=value`.
     fn add(&mut self, setting: &str, options: &mut Options) -> Result<(), DriverError> {
         let wrong = || invalid(format!("`{setting}` has no valid value: {KEYS}"));
         let (key, value) = setting.split_once('=').unwrap_or((setting, ""));
@@ -172,7 +172,7 @@ fn use_tls(_: &str, _: Option<(String, String)>, _: &mut Options) -> Result<(), 
 
 fn read(key: &str, path: &str) -> Result<String, DriverError> {
     quire_base::text::read_lines(path.as_ref()).map_err(|error| {
-        // A token in the place of its file must not reach a log.
+        // A token that was given instead of its path must not reach a log.
         let shown = if path.starts_with("qt_") { "a token, not a file" } else { path };
         invalid(format!("{key} ({shown}): {error}"))
     })

@@ -176,7 +176,7 @@ impl Database {
         ExecResult::from_response(&response)
     }
 
-    /// Gives the PRAGMAs of `sql`, which has succeeded, to the other connections of the pool.
+    /// Records the PRAGMAs of `sql`, which has succeeded, for the other connections of the pool.
     fn note_settings(&self, sql: &str, effect: Effect, controls: bool) {
         if effect == Effect::Script || sql::Verb::of(sql) == sql::Verb::Pragma {
             self.client.inner.pool.settings.note(&self.name, sql, controls);

@@ -97,13 +97,14 @@ impl Dump {
     async fn begin(
         mut stream: Box<dyn Stream>,
         request: &Request,
-        patience: Duration,
+        read_timeout: Duration,
     ) -> Result<Download, AttemptError> {
         let wrong = |_: WireError| AttemptError::Fail(unexpected("its files"));
         let mut out = BytesMut::new();
         request.encode(&mut out).map_err(wrong)?;
         stream.write_all(&out).await.map_err(broke)?;
         stream.flush().await.map_err(broke)?;
+
         let mut digest = None;
         let header = loop {
             let mut header = [0; Header::BYTES];
@@ -120,8 +121,9 @@ impl Dump {
                 _ => return Err(AttemptError::Fail(unexpected("no files"))),
             }
         };
+
         let decoder = FilesDecoder::new(header).map_err(wrong)?;
-        let mut dump = Dump { stream, decoder, bytes: 0, read_timeout: patience };
+        let mut dump = Dump { stream, decoder, bytes: 0, read_timeout };
         match dump.next().await.map_err(AttemptError::Fail)? {
             FilesPiece::File { size, .. } => dump.bytes = size,
             _ => return Err(AttemptError::Fail(unexpected("no file"))),

@@ -79,7 +79,7 @@ impl Outcome {
             | Outcome::KnowsNoLeader
             | Outcome::NotLeader
             | Outcome::ClientsRefused(_) => Reachability::Answers,
-            silent => Reachability::Silent(silent.to_string()),
+            failure => Reachability::Silent(failure.to_string()),
         }
     }
 }
@@ -180,10 +180,10 @@ impl DriverError {
         DriverError::Member { attempt: Attempt { address: address.to_owned(), outcome } }
     }
 
-    /// Sets the reason of a `NoLeader` error to `shut`, the message of a leader that refuses
-    /// clients.
-    pub(super) fn because(self, shut: Option<String>) -> DriverError {
-        match (self, shut) {
+    /// Sets the reason of a `NoLeader` error to `refusal`, the message of a leader whose schema
+    /// gate is closed.
+    pub(super) fn because(self, refusal: Option<String>) -> DriverError {
+        match (self, refusal) {
             (DriverError::NoLeader { attempts, .. }, Some(why)) => {
                 DriverError::NoLeader { why, attempts }
             }

@@ -5,8 +5,8 @@ use serde::de::DeserializeOwned;
 use crate::{Database, DriverError, ExecResult, IntoParams, Row, Rows};
 use crate::{Savepoint, Session, Transaction};
 
-/// A database, a session or a transaction. A function that takes this trait runs alone, or as a part
-/// of its caller's transaction.
+/// A database, a session or a transaction. A function that takes this trait runs on its own, or as
+/// a part of its caller's transaction.
 ///
 /// ```no_run
 /// use quire_client::{Database, DriverError, Executor};

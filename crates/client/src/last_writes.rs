@@ -31,7 +31,7 @@ struct Numbers {
 }
 
 impl LastWrites {
-    /// Refuses `op` if it needs a value that another connection holds. Otherwise notes its writes.
+    /// Refuses `op` if it needs a value of another connection. Otherwise records its writes.
     pub(super) fn admit(&self, op: &Op, connection: &Connection) -> Result<(), DriverError> {
         let (mut numbers, here) = (self.0.lock(), connection.number());
         let mut admit = |text: Option<&str>| numbers.admit(text.unwrap_or_default(), here);
@@ -46,7 +46,7 @@ impl LastWrites {
 }
 
 impl Numbers {
-    /// Checks and notes the statements of `text`, which are about to run on connection `here`.
+    /// Checks and records the statements of `text`, which are about to run on connection `here`.
     fn admit(&mut self, text: &str, here: u64) -> Result<(), DriverError> {
         if (self.inserted_on, self.changed_on) == (Some(here), Some(here)) {
             return Ok(());

@@ -402,8 +402,8 @@ impl Client {
         }
     }
 
-    /// Returns the state of the schema gate and the level of each node, as the answering node sees
-    /// them.
+    /// Returns the state of the schema gate and the schema level of each node, as the answering
+    /// node sees them.
     ///
     /// # Errors
     ///

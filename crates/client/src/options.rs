@@ -13,8 +13,8 @@ pub struct Options {
     pub call_timeout: Duration,
     /// Time limit for connecting to one address.
     pub dial_timeout: Duration,
-    /// Time limit for a connected server to name the leader or to list the members. If the leader
-    /// is silent for half of this time, a call checks whether that leader is frozen and replaced.
+    /// Time limit for a connected server to name the leader or to list the members. If a call gets
+    /// no answer for half of this time, it checks whether the leader hangs and has been replaced.
     pub probe_timeout: Duration,
     /// Maximum number of connections.
     pub connections_max: usize,

@@ -88,7 +88,7 @@ impl Replica {
         }
     }
 
-    /// Returns the revision of the file, if it has one.
+    /// Returns the revision of the file (its version, digest and history), if it has one.
     #[doc(hidden)]
     pub fn revision(&self) -> Option<Revision> {
         self.file.lock().revision
@@ -110,7 +110,7 @@ impl Replica {
     ///
     /// # Errors
     ///
-    /// Those of [`Database::execute`]. If only the sync fails, the result is still that of the write.
+    /// Those of [`Database::execute`]. If only the sync fails, the write's result is returned.
     pub async fn execute(
         &self,
         sql: &str,

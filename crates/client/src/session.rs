@@ -152,7 +152,7 @@ impl Session {
         }
     }
 
-    /// Returns the session's handle, unless the session has a connection to keep to.
+    /// Returns the session's handle, unless a transaction or state pins it to one connection.
     pub(super) fn unpinned(&self) -> Option<&Database> {
         (!self.in_transaction() && !self.has_state).then_some(&self.database)
     }
@@ -419,6 +419,7 @@ impl Session {
             _ => false,
         };
         let commits = || sql::pieces(sql).any(commits);
+
         let (code, message) = match self.exchange(&mut lent, op).await {
             Ok(Response::Failure { code, message }) => (code, message),
             Ok(response) => {
@@ -428,12 +429,13 @@ impl Session {
             Err(Fault::NotSent(cause)) => return Err(self.lose(self.certain, cause)),
             Err(Fault::Lost(cause)) => return Err(self.lose(self.certain && !commits(), cause)),
         };
-        let alone = Shape::of(sql).effect != Effect::Script;
+
+        let is_single = Shape::of(sql).effect != Effect::Script;
         match classify_failure(Effect::Write, code, &message) {
             // The server can no longer run this transaction, for example because it does not lead.
             // If `sql` has several statements, a COMMIT among them may have run first.
             AttemptError::Again(_) => {
-                Err(self.lose(self.certain && (alone || !commits()), message.to_string()))
+                Err(self.lose(self.certain && (is_single || !commits()), message.to_string()))
             }
             AttemptError::Fail(DriverError::OutcomeUnknown { cause }) => {
                 Err(self.lose(self.certain && !commits(), cause))
@@ -448,7 +450,7 @@ impl Session {
                 if ends && !commits() {
                     // A ROLLBACK failed: SQLite may have ended the transaction already. Dropping
                     // `lent` closes the connection.
-                } else if ends && alone {
+                } else if ends && is_single {
                     // The COMMIT failed. A dqlite server then keeps the transaction open, so the
                     // session rolls it back.
                     let rollback = Op::Exec("ROLLBACK".into(), Params::default());
@@ -457,7 +459,7 @@ impl Session {
                     }
                     (self.begun, self.has_failed_commit) = (before, true);
                     self.cause = format!("its COMMIT failed ({error})");
-                } else if alone || (after == before && !commits()) {
+                } else if is_single || (after == before && !commits()) {
                     self.keep(lent, before);
                 } else {
                     // `sql` has several statements, and one of them controls the transaction. The

@@ -24,7 +24,7 @@ pub(super) struct Settings {
 }
 
 impl Settings {
-    /// Notes the PRAGMAs of a text that has succeeded. If the text controls transactions, its
+    /// Records the PRAGMAs of a text that has succeeded. If the text controls transactions, its
     /// connection is closed, and new settings end with the text.
     pub(super) fn note(&self, database: &str, text: &str, controls: bool) {
         for piece in sql::pieces(text).filter(|piece| sql::leaves_state(piece.text)) {
@@ -37,7 +37,7 @@ impl Settings {
             let mut statements = self.statements.lock();
             let known = statements.entry(database.to_owned()).or_default();
             if !controls || known.contains_key(&name) {
-                // To a node, foreign keys that are on again differ from ones that were chosen.
+                // A node treats an ON after an OFF differently from an ON alone, so keep both.
                 let kept = usize::from(name == "foreign_keys");
                 let last = known.entry(name).or_default();
                 last.drain(..last.len().saturating_sub(kept));

@@ -1,6 +1,6 @@
 //! Stores for the addresses of a cluster: the trait [`ServerStore`] and three implementations.
 //!
-//! | store | place |
+//! | store | location |
 //! |---|---|
 //! | [`MemoryStore`] | memory, so it is lost at exit |
 //! | `YamlStore` | a file such as go-dqlite's `cluster.yaml` (feature `yaml`) |

@@ -20,7 +20,7 @@ pub struct SupervisorConnection {
 debug_fields!(SupervisorConnection {});
 
 impl SupervisorConnection {
-    /// It connects with its first request.
+    /// Makes a connection, which connects at its first request.
     pub fn new(client: Client) -> SupervisorConnection {
         SupervisorConnection { client, lent: None }
     }

@@ -36,7 +36,7 @@ pub trait FileSystem: Send + Sync + 'static {
     /// The directory cannot be created.
     fn open(&self, dir: &Path) -> io::Result<Arc<dyn Disk>>;
 
-    /// Returns what tells an instance without a [`Registration`] from others, besides its address.
+    /// Returns the key that identifies an instance without a [`Registration`], with its address.
     fn claim(&self, _dir: &Path) -> Claim {
         Claim::default()
     }
@@ -217,9 +217,9 @@ impl Builder {
     /// adds this node's row to `quire_nodes`. On a cluster it also writes the row's heartbeats,
     /// until the handle is closed or dropped. [`Cluster::leave`] removes the row.
     ///
-    /// Without a registration, an instance on a cluster derives one. Its row goes when the handle is
-    /// closed, or once it is offline. That does not happen if the program has added a row with the
-    /// instance's address by itself. On a local file, all such instances share one row.
+    /// Without a registration, an instance on a cluster derives one. Its row goes when the handle
+    /// is closed, or once it is offline. That does not happen if the program has added a row with
+    /// the instance's address by itself. On a local file, all such instances share one row.
     pub fn registration(mut self, registration: Registration) -> Builder {
         self.parts.registration = Some(registration);
         self

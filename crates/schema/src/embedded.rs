@@ -101,8 +101,8 @@ impl Migrations {
         Ok(ran.map(|step| step.file).collect())
     }
 
-    /// Returns the files as a module for the schema gate. Unlike [`Migrations::run`], the gate takes
-    /// only [its own form](Module::read) and folders with a directory for each update, as Diesel's.
+    /// Returns the files as a module for the schema gate. Unlike [`Migrations::run`], the gate
+    /// takes only [its own form](Module::read), or a directory for each update as in Diesel.
     ///
     /// # Errors
     ///

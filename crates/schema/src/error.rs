@@ -93,7 +93,7 @@ impl From<rusqlite::Error> for DatabaseError {
 /// Error of the schema gate, or of applying schema updates.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Other nodes have a lower level: see [`Cluster::start`](super::Cluster::start).
+    /// Other nodes have a lower schema level: see [`Cluster::start`](super::Cluster::start).
     #[error("some nodes are behind this node's version")]
     SomeNodesAreBehind,
     /// Another node has a higher level.

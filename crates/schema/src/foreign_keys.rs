@@ -61,7 +61,7 @@ pub(super) struct ForeignKeys {
     wants_off: bool,
     /// True while the update wants foreign keys off, but the server has left them on.
     is_stuck: bool,
-    /// Tables that the file drops or alters, in lower case, except parents that were missing before.
+    /// Tables that the file drops or alters, in lower case, except parents that were missing.
     touched: Vec<String>,
 }
 
@@ -84,7 +84,7 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Notes the references that are broken now, for [`ForeignKeys::check`].
+    /// Records the references that are broken now, for [`ForeignKeys::check`].
     pub(super) async fn watch(&mut self, tx: &mut dyn Tx) -> Result<(), DatabaseError> {
         // This changes nothing. But a client never returns a connection to its pool after a
         // statement that sets `foreign_keys`.
@@ -96,8 +96,8 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Watches if `text` switches `defer_foreign_keys` off. SQLite then forgets the references that
-    /// were broken meanwhile, and lets the commit pass.
+    /// Calls [`ForeignKeys::watch`] if `text` switches `defer_foreign_keys` off. SQLite then
+    /// forgets the references that were broken meanwhile, and lets the commit pass.
     pub(super) async fn watch_deferral(
         &mut self,
         tx: &mut dyn Tx,
@@ -112,7 +112,7 @@ impl ForeignKeys {
         Ok(())
     }
 
-    /// Notes the tables that `text` may take away, for [`ForeignKeys::damage`].
+    /// Records the tables that `text` may drop or rename, for [`ForeignKeys::damage`].
     pub(super) async fn watch_parents(
         &mut self,
         tx: &mut dyn Tx,
@@ -342,8 +342,8 @@ pub(super) async fn warn_of_orphans(tx: &mut dyn Tx) -> Result<Option<String>, D
     }))
 }
 
-/// Checks each child table whose name in lower case `is_wanted`. It goes table by table, because one
-/// mismatch ends a check of the whole database.
+/// Checks each child table whose name in lower case `is_wanted`. It goes table by table, because
+/// one mismatch ends a check of the whole database.
 async fn check_children(
     tx: &mut dyn Tx,
     is_wanted: impl Fn(&str) -> bool,

@@ -47,7 +47,7 @@ const EXCLUSIVE_TIMEOUT: Duration = Duration::from_secs(20);
 pub enum Status {
     /// The schema is the one that this program was built for.
     Ready,
-    /// This many nodes have a lower level. This node has written its own level into `quire_nodes`.
+    /// This many nodes have a lower schema level. This node has written its own into `quire_nodes`.
     Waiting(usize),
 }
 
@@ -231,8 +231,8 @@ impl Cluster {
     /// A registered node whose build can use the database may start beside newer nodes.
     ///
     /// `address` is where this node listens. It is ignored if the node has a [`Registration`], or
-    /// uses a local file alone (is *unclustered*). `dir` is the directory of the operator's patch file (`patch.global.sql`), and of the backup that is
-    /// made before a migration.
+    /// uses a local file alone (is *unclustered*). `dir` is the directory of the operator's patch
+    /// file (`patch.global.sql`), and of the backup that is made before a migration.
     ///
     /// # Errors
     ///
@@ -298,6 +298,7 @@ impl Cluster {
             is_derived: false,
             database_id: 0,
         });
+
         // True once a commit got no answer: this node may then have migrated. A retry is still
         // safe, because each attempt applies only the updates that the database lacks.
         let mut in_doubt = false;
@@ -310,6 +311,7 @@ impl Cluster {
             in_doubt |= error.is_outcome_unknown();
             retries.wait(&**sleeper, *deadline, retriable(error)?).await?;
         };
+
         self.note_awaited(&tried.awaited);
         let status = tried.behind.map_or(Status::Ready, Status::Waiting);
         self.attend(&own, status);

@@ -1,10 +1,10 @@
 //! Schema gate of an application: all nodes share one database and are upgraded one at a time. No
 //! node ever sees a schema that its program cannot use.
 //!
-//! Each node has a row in the table `quire_nodes`. The row holds the node's *level*: the schema
-//! updates and the API extensions of its program. A starting node *publishes* its level: it writes
-//! the level into its row. The node *migrates* (applies the missing updates) only when every other
-//! node has published the same level; until then it waits. So the last node to be upgraded
+//! Each node has a row in the table `quire_nodes`. The row holds the node's *schema level*: the
+//! schema updates and the API extensions of its program. A starting node *publishes* its level: it
+//! writes the level into its row. The node *migrates* (applies the missing updates) only when every
+//! other node has published the same level; until then it waits. So the last node to be upgraded
 //! migrates for all, once, in one transaction. A node that is too old for the database gets an
 //! error.
 //!
@@ -38,7 +38,7 @@
 //! |---|---|
 //! | `builder` | the parts of a [`Cluster`] and their defaults |
 //! | `handle` | [`Cluster`]: opens the database, passes the gate, runs transactions |
-//! | `gate` | levels, and how a node joins, publishes, waits, rehearses and migrates |
+//! | `gate` | schema levels, and how a node joins, publishes, waits, rehearses and migrates |
 //! | [`nodes`] | the table `quire_nodes` |
 //! | `schema` | the schema engine, which applies the updates |
 //! | `migrate` | `quire migrate`: the engine without a gate |
@@ -49,7 +49,7 @@
 //! | `database` | the database, replicated or an SQLite file; its transactions and retries |
 //! | `tables`, `old_names` | the names of the gate's tables, now and in Quire 0.1 |
 //! | `foreign_keys` | foreign keys off and on within a migration |
-//! | `statement` | the PRAGMA or the tables in one statement |
+//! | `statement` | the tables that one statement names |
 //! | `backup` | the copy of the database that is made before a migration |
 //!
 //! *Invariant*: a migration is committed only in a transaction that has read in every node's row

@@ -47,7 +47,7 @@ pub struct NodeRow {
     pub name: String,
     /// Address where the node listens.
     pub address: String,
-    /// Level of the node.
+    /// Schema level of the node.
     pub level: Level,
     /// Time of the last heartbeat, in seconds since 1970.
     pub heartbeat: i64,

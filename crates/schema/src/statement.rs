@@ -116,7 +116,7 @@ pub(super) fn tables(statement: &str) -> Vec<(Use, &str)> {
     found
 }
 
-/// True when a statement reads `table` outside of NOT IN and NOT EXISTS, which yield none of its rows.
+/// True when a statement reads `table` outside of NOT IN and NOT EXISTS, which yield no rows.
 pub(super) fn takes_rows(statement: &str, table: &str) -> bool {
     let tokens = tokens(statement);
     // One entry for each open parenthesis.

@@ -17,7 +17,7 @@ use diesel::{Column, QueryResult, Table};
 use super::backend::{Quire, SqliteSyntax};
 use super::statements::{CUT, SqlBuilder};
 
-/// Most rows of one INSERT. With Diesel's 128 columns, they stay below SQLite's limit of parameters.
+/// Most rows of one INSERT. Times Diesel's 128 columns, it is below SQLite's parameter limit.
 const ROWS_MAX: usize = 1000;
 
 type Out<'a, 'b> = AstPass<'a, 'b, Quire>;
@@ -25,7 +25,7 @@ type Out<'a, 'b> = AstPass<'a, 'b, Quire>;
 impl<Expr: QueryFragment<Quire>> QueryFragment<Quire, SqliteSyntax> for ReturningClause<Expr> {
     fn walk_ast<'b>(&'b self, mut out: Out<'_, 'b>) -> QueryResult<()> {
         out.push_sql(" RETURNING ");
-        // Here SQLite takes no name of a table before that of a column.
+        // In RETURNING, SQLite takes `name`, but not `table.name`.
         out.skip_from(true);
         self.0.walk_ast(out)
     }
@@ -80,7 +80,7 @@ impl<Row, Tab, Id, const IS_STATIC: bool> CanInsertInSingleQuery<Quire>
 }
 
 /// Rows that leave out different columns cannot share an INSERT. So each run of rows with the same
-/// columns stands between two cuts, and becomes a statement of its own.
+/// columns stands between two [`CUT`] markers, and becomes a statement of its own.
 impl<Row, Tab, Id, const IS_STATIC: bool> QueryFragment<Quire, SqliteSyntax>
     for BatchInsert<Vec<ValuesClause<Row, Tab>>, Tab, Id, IS_STATIC>
 where

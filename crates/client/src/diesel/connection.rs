@@ -91,15 +91,15 @@ impl QuireConnection {
     fn run_together(&mut self, statements: &[Statement]) -> QueryResult<Answer> {
         if let [statement] = statements {
             match self.run(statement) {
-                // The rows of a lone write are stored with its request id, where they may not fit.
-                // The write has then changed nothing.
+                // Outside of a transaction, the server stores the returned rows with the request
+                // id, and they may be too large for that. The write has then changed nothing.
                 Err(DriverError::Sqlite { code: TOO_BIG, .. })
                     if !self.session.in_transaction() && !sql::is_read_only(&statement.sql) => {}
                 answer => return answer.map_err(for_diesel),
             }
         }
 
-        // To a caller without a transaction this is one statement, which outlives a leader.
+        // A caller without a transaction sees one statement, and expects a retry after a failover.
         let is_alone = self.transactions.depth().is_none() && !self.session.in_transaction();
         let mut repeats = if is_alone { REPEATS_MAX } else { 0 };
         loop {

@@ -1,5 +1,5 @@
-//! A backend for [Diesel](https://diesel.rs) 2.4 (feature `diesel`). [`QuireConnection`] takes the
-//! place of `SqliteConnection`, and [`Quire`] that of `Sqlite`.
+//! A backend for [Diesel](https://diesel.rs) 2.4 (feature `diesel`). [`QuireConnection`] replaces
+//! `SqliteConnection`, and [`Quire`] replaces `Sqlite`.
 //!
 //! ```no_run
 //! use diesel::prelude::*;
@@ -52,7 +52,7 @@
 //! - To write a `DateTime<Utc>` or an `OffsetDateTime`, give the column the type `Timestamptz`. It
 //!   is stored like a `TimestamptzSqlite`: `2027-01-02 03:04:05+00:00`.
 //! - Many rows are inserted by one statement only while they set the same columns. So sort a large
-//!   batch whose rows have `None` in different places.
+//!   batch whose rows have `None` in different columns.
 //! - The results of `sum` and `avg` can be read as `i64` or `f64`.
 //! - A value that does not fit its Rust type is an error. Diesel's SQLite would cut a large number,
 //!   or read a text as 0.

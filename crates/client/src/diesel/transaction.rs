@@ -145,7 +145,7 @@ impl QuireConnection {
         work: impl FnOnce(&mut QuireConnection) -> Result<T, E>,
     ) -> Result<T, E> {
         if self.transactions.depth().is_some() {
-            // As in a test's transaction. A savepoint has no kind of its own.
+            // As in Diesel's `test_transaction`. A nested one is a savepoint, which has no kind.
             return Transactions::transaction(self, work);
         }
         self.instrumentation
@@ -167,7 +167,7 @@ impl QuireConnection {
 
     fn begin_immediate(&mut self) -> Result<(), DriverError> {
         const BEGIN: &str = "BEGIN IMMEDIATE";
-        // An id goes only with a BEGIN that may choose its connection.
+        // A BEGIN with an id may be retried on another connection, which a pinned session forbids.
         if self.session.unpinned().is_none() || !self.database.client().inner.options.request_ids {
             return self.control(BEGIN);
         }
@@ -223,7 +223,7 @@ impl QuireConnection {
         });
     }
 
-    /// Finds out whether a failed statement has taken its transaction with it.
+    /// Finds out whether a failed statement has also ended its transaction.
     pub(super) fn judge_failure(&mut self, error: DriverError) -> DriverError {
         if self.transactions.depth().is_none() {
             return error;
@@ -239,7 +239,7 @@ impl QuireConnection {
             return error;
         }
 
-        // No COMMIT was sent, so nothing is in doubt.
+        // No COMMIT was sent, so the transaction is certainly not committed.
         let error = match error {
             DriverError::OutcomeUnknown { cause } => DriverError::TransactionLost { cause },
             error => error,

@@ -1,5 +1,6 @@
 //! The files of a replica. A download goes to `PATH-pull`, and reaches `PATH` only if the result
-//! has the leader's digest. `PATH-revision` names the version of `PATH`, and carries the lock.
+//! has the leader's digest. `PATH-revision` holds the *revision* of `PATH` (its version, digest and
+//! history), and carries the lock.
 //!
 //! *Invariant*: `revision` is set only while the pages have its digest. So after a crash in the
 //! middle of a change, the replica starts again.
@@ -29,7 +30,7 @@ pub(super) struct LocalFile {
     connection: Option<Connection>,
 }
 
-/// A download.
+/// A download that has not reached the replica yet.
 pub(super) struct Staging {
     path: PathBuf,
     file: Option<File>,
@@ -152,8 +153,11 @@ impl LocalFile {
         if self.revision == Some(revision) {
             return Ok(Applied::Done);
         }
+
         let (is_whole, mut file) =
             (staged.indexes.len() as u64 == page_count, open_or_create(&self.path)?);
+
+        // The digest of the pages that stay. With that of the new ones, it must give the leader's.
         let kept = match self.revision {
             // The node makes up a first page for a database that has none.
             _ if revision.version == 0 => Some(staged.digest),
@@ -169,6 +173,7 @@ impl LocalFile {
             }
             return Ok(Applied::Forgotten(staged.turn));
         }
+
         // An equal schema cookie may belong to another schema now, so the connection ends too.
         (self.revision, self.connection) = (None, None);
         match staged.file.take().filter(|_| revision.version > 0) {
@@ -181,6 +186,8 @@ impl LocalFile {
         }
         // The next download would overwrite the file anyway.
         let _ = fs::remove_file(&staged.path);
+
+        // The revision comes last, after its pages are synced.
         let text = revision.to_string();
         self.revision_file.rewind()?;
         self.revision_file.write_all(text.as_bytes())?;

@@ -46,6 +46,7 @@ pub(super) async fn pull(
     }
     let request = request.header(HOST, "localhost").body(Full::new(Bytes::from(body)));
     let request = request.map_err(|_| DriverError::Invalid("the name or token is wrong".into()))?;
+
     let patience = database.timeout + Duration::from_millis(wait_ms.into());
     let (deadline, mut backoff) = (Instant::now() + patience, Backoff::new(options));
     let mut download = Download { staging: Some(staging), bytes: 0, patience: database.timeout };
@@ -64,6 +65,7 @@ pub(super) async fn pull(
                 Some(Err(_)) => Err(AttemptError::Again(Outcome::TimedOut(patience))),
                 None => Err(broke(FROZEN)),
             };
+
         let outcome = match read {
             Ok(done) => return Ok(done),
             Err(AttemptError::Fail(error)) => return Err(error),

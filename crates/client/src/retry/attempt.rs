@@ -15,7 +15,7 @@ pub(crate) enum Effect {
     Script,
 }
 
-/// The reason for a missing answer.
+/// The reason why a request has no answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
     /// The server did not get the whole request, so it did not execute it.

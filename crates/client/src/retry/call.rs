@@ -175,7 +175,7 @@ impl Inner {
         self.counters.calls.add();
         let attempts = std::pin::pin!(self.repeat(call, op, collect));
         let answer = match attempts.instrument(op.span(call.database, call.effect)).await {
-            // This error is the answer to one attempt. An earlier one may still arrive.
+            // Only the last attempt has failed. An earlier one may still reach the server.
             Err(error @ DriverError::Sqlite { .. }) if call.is_write_in_doubt() => {
                 Box::pin(self.settle(call, op, collect, error)).await
             }
@@ -209,15 +209,16 @@ impl Inner {
         let mut backoff = Backoff::new(&self.options);
         let mut broken = false;
         // The leader's error message, if the last attempt found the schema gate closed.
-        let mut shut = None;
+        let mut refusal = None;
         loop {
             let (address, follower) = match &self.target {
                 Target::Leader(leaders) => {
                     let found = leaders.find(call.deadline).await;
-                    (found.map_err(|error| error.because(shut.take()))?, false)
+                    (found.map_err(|error| error.because(refusal.take()))?, false)
                 }
                 Target::Member(address) => (address.clone(), true),
             };
+
             let outcome = match self.attempt(&address, follower, call, op, collect).await {
                 Ok(answer) => return Ok(answer),
                 Err(AttemptError::Fail(error)) => {
@@ -227,6 +228,7 @@ impl Inner {
                 Err(AttemptError::Again(outcome)) => outcome,
             };
             tracing::debug!(%address, %outcome, "not executed");
+
             let leaders = match &self.target {
                 Target::Leader(leaders) => leaders,
                 // The connection may have broken unnoticed while it was idle in the pool. So a call
@@ -237,14 +239,15 @@ impl Inner {
                 }
                 Target::Member(_) => return Err(DriverError::at_member(&address, outcome)),
             };
+
             // The deadline may cut the last attempt short, which must not hide a closed gate.
-            let late = DriverError::TimedOut(match (&shut, &outcome) {
+            let late = DriverError::TimedOut(match (&refusal, &outcome) {
                 (Some(why), Outcome::TimedOut(_) | Outcome::Broke(_)) => {
                     format!("{address} {outcome}; before: {why}")
                 }
                 _ => format!("{address} {outcome}"),
             });
-            shut = match &outcome {
+            refusal = match &outcome {
                 Outcome::ClientsRefused(text) => Some(text.clone()),
                 _ => None,
             };
@@ -254,7 +257,7 @@ impl Inner {
                 return Err(late);
             }
             if !backoff.wait(call.deadline).await {
-                return Err(leaders.no_leader().because(shut));
+                return Err(leaders.no_leader().because(refusal));
             }
             self.counters.retries.add();
         }
@@ -349,7 +352,7 @@ impl Inner {
     ) -> Result<Box<Connection>, Outcome> {
         let leaders = self.target.leaders().filter(|_| !follower);
         let frozen = || Outcome::Broke(FROZEN.to_owned());
-        // The call may have chosen its address before it waited for a place in the pool.
+        // The call may have chosen its address before it waited for a slot in the pool.
         if leaders.is_some_and(|leaders| leaders.has_left(address)) {
             return Err(frozen());
         }

@@ -1,8 +1,8 @@
-//! Ends the doubt about a write if its first attempt had no answer, and its repeat has failed.
+//! Finds the outcome of a write whose first attempt had no answer, and whose retry has failed.
 //!
 //! That attempt can still be on its way to the server, and succeed when the data has changed again.
-//! So the client commits an empty transaction with the write's id, the *mark*. The server stores
-//! each id once, and refuses the late attempt.
+//! So the client commits an empty transaction with the write's id, as a *tombstone*. The server
+//! stores each id once, and refuses the late attempt.
 //!
 //! *Invariant*: a write is reported as failed only if none of its attempts can succeed.
 
@@ -33,7 +33,7 @@ impl Inner {
         let mut backoff = Backoff::new(&self.options);
         loop {
             match self.repeat(check, &begin, None).await {
-                // An earlier round has committed the mark, and lost that answer.
+                // An earlier round has committed the tombstone, and lost that answer.
                 Ok(CallAnswer::First(_, Response::AlreadyExecuted { .. })) => return Err(error),
                 Ok(CallAnswer::First(lent, _)) => {
                     if commit_mark(lent, call).await {

@@ -114,6 +114,7 @@ impl Op {
         // looks up the request id before it parses that text. Preparing the statement again could
         // fail: after a DROP TABLE has run, the table is gone.
         let as_text = once.is_some_and(Sending::is_in_doubt);
+
         let request = match self {
             Op::Connect => return Ok(Response::Empty),
             Op::Plain(request) => return connection.request(request, deadline).await,

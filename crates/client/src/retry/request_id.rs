@@ -73,7 +73,7 @@ impl<'a> Sending<'a> {
         self.id.may_be_executed()
     }
 
-    /// Notes that the attempt is being sent. Returns the id's age in milliseconds, which is 0 for
+    /// Records that the attempt is being sent. Returns the id's age in milliseconds, which is 0 for
     /// the first use of a new id.
     pub(crate) fn note_sent(&self) -> u64 {
         let mut sent = self.id.sent.lock();
@@ -90,7 +90,7 @@ impl<'a> Sending<'a> {
         quire_base::millis(self.id.age + since)
     }
 
-    /// Notes that this attempt was certainly not executed. Earlier attempts may have been.
+    /// Records that this attempt was certainly not executed. Earlier attempts may have been.
     pub(crate) fn note_not_executed(&self) {
         let mut sent = self.id.sent.lock();
         if self.in_doubt.swap(false, Ordering::Relaxed) {
@@ -121,7 +121,7 @@ impl<'a> Sending<'a> {
             AttemptError::Fail(_) if number == code::CANTOPEN && self.is_in_doubt() => {
                 AttemptError::Fail(DriverError::OutcomeUnknown { cause: message.to_string() })
             }
-            setback => setback,
+            failure => failure,
         }
     }
 }

@@ -55,7 +55,7 @@ async fn what_cannot_be_interrupted_is_closed_in_time() {
     let db = client.database("db");
     fake.next(kind::QUERY_SQL, Reply::Hang);
     assert!(tokio::time::timeout(SOON, db.query("VALUES (1)", vec![])).await.is_err());
-    // The pool's only place is free again.
+    // The pool's only slot is free again.
     assert_eq!(db.query("SELECT n", vec![]).await.unwrap().rows, counted(1));
     until("one connection is open", || client.metrics().connections_open == 1).await;
     // A call that is dropped within a transaction closes the connection at once, and the server

@@ -28,19 +28,19 @@ fn of(fakes: &[&Fake]) -> Database {
     Client::new(fakes.iter().map(|fake| fake.address.clone()), options).unwrap().database("db")
 }
 
-fn assert_untouched(stranger: &Fake) {
-    let log = stranger.log();
+fn assert_untouched(foreign: &Fake) {
+    let log = foreign.log();
     assert!(log.iter().all(|request| matches!(request, Request::Hello { .. })), "{log:?}");
 }
 
 /// The follower is behind a forwarded port. Here, its leader's address belongs to another cluster.
 #[tokio::test(start_paused = true)]
 async fn a_named_leader_of_another_cluster_is_not_followed() {
-    let ([follower], [stranger]) = (cluster(1), cluster(2));
-    follower.follow(&stranger.address);
+    let ([follower], [foreign]) = (cluster(1), cluster(2));
+    follower.follow(&foreign.address);
     let error = of(&[&follower]).execute(INSERT, ()).await.unwrap_err().to_string();
     assert!(error.contains("a node of another cluster answers there"), "{error}");
-    assert_untouched(&stranger);
+    assert_untouched(&foreign);
 
     // A server that tells no cluster is followed.
     let old = Fake::memory();
@@ -53,8 +53,8 @@ async fn a_named_leader_of_another_cluster_is_not_followed() {
 /// loss of the only given address.
 #[tokio::test(start_paused = true)]
 async fn a_learned_address_of_another_cluster_gets_nothing() {
-    let ([leader], [stranger]) = (cluster(1), cluster(2));
-    leader.list(&[(&leader.address, Role::Voter), (&stranger.address, Role::Voter)]);
+    let ([leader], [foreign]) = (cluster(1), cluster(2));
+    leader.list(&[(&leader.address, Role::Voter), (&foreign.address, Role::Voter)]);
     let db = of(&[&leader]);
     db.execute(INSERT, ()).await.unwrap();
     until("the members are known", || db.client().metrics().refreshes == 1).await;
@@ -64,10 +64,10 @@ async fn a_learned_address_of_another_cluster_gets_nothing() {
     }
     leader.stop().await;
     db.query("SELECT n", ()).await.unwrap_err();
-    assert_untouched(&stranger);
+    assert_untouched(&foreign);
 }
 
-/// The near stranger answers first, and leads. The distant majority still decides.
+/// The near node of another cluster answers first, and leads. The distant majority still decides.
 #[tokio::test(start_paused = true)]
 async fn the_majority_decides_and_a_tie_is_refused() {
     struct Distant(String);
@@ -85,9 +85,9 @@ async fn the_majority_decides_and_a_tie_is_refused() {
         }
     }
 
-    let ([leader, follower], [stranger]) = (cluster(1), cluster(2));
-    let options = Options { dial: Arc::new(Distant(stranger.address.clone())), ..options() };
-    let addresses = [&stranger, &leader, &follower].map(|fake| fake.address.clone());
+    let ([leader, follower], [foreign]) = (cluster(1), cluster(2));
+    let options = Options { dial: Arc::new(Distant(foreign.address.clone())), ..options() };
+    let addresses = [&foreign, &leader, &follower].map(|fake| fake.address.clone());
     let db = Client::new(addresses, options).unwrap().database("db");
     let local = db.clone().read_from(ReadFrom::Any).read_level(ReadLevel::Local);
     for _ in 0..3 {
@@ -96,10 +96,10 @@ async fn the_majority_decides_and_a_tie_is_refused() {
     db.execute(INSERT, ()).await.unwrap();
 
     let began = Instant::now();
-    let error = of(&[&stranger, &follower]).execute(INSERT, ()).await.unwrap_err().to_string();
+    let error = of(&[&foreign, &follower]).execute(INSERT, ()).await.unwrap_err().to_string();
     assert!(error.starts_with("the addresses belong to different clusters"), "{error}");
     assert_eq!(began.elapsed(), Duration::ZERO);
-    assert_untouched(&stranger);
+    assert_untouched(&foreign);
 }
 
 /// `cluster recover` gives the survivor a new id.

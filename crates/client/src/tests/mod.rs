@@ -222,14 +222,14 @@ async fn one_search_serves_all_callers() {
 
 #[tokio::test(start_paused = true)]
 async fn without_a_leader_the_error_says_who_did_what() {
-    let (none, follower, silent) = (Fake::memory(), Fake::memory(), Fake::memory());
+    let (none, follower, hanging) = (Fake::memory(), Fake::memory(), Fake::memory());
     let gone = Fake::memory().stop().await;
     none.follow("");
     follower.follow(&gone);
     for _ in 0..100 {
-        silent.next(kind::LEADER, Reply::Hang);
+        hanging.next(kind::LEADER, Reply::Hang);
     }
-    let addresses = [&none.address, &follower.address, &silent.address];
+    let addresses = [&none.address, &follower.address, &hanging.address];
     // Only the database's own timeout can end the first call in time.
     let (call_timeout, probe_timeout) = (Duration::from_secs(3600), Duration::from_millis(500));
     let patient = Options { call_timeout, probe_timeout, ..in_memory() };
@@ -243,7 +243,7 @@ async fn without_a_leader_the_error_says_who_did_what() {
         "no leader: 2 of 4 addresses answer".to_owned(),
         none.address.clone(),
         follower.address.clone(),
-        format!("{} did not answer in 500 ms", silent.address),
+        format!("{} did not answer in 500 ms", hanging.address),
         format!("{gone} refused the connection"),
     ] {
         assert!(text.contains(&part), "{text}\nlacks {part}");

@@ -55,7 +55,7 @@ fn a_search_goes_on_when_its_first_caller_has_stopped() {
 }
 
 /// A caller abandons a statement, and its runtime stops. The task that interrupts the statement
-/// must still release its place in the pool.
+/// must still release its slot in the pool.
 #[test]
 fn a_place_in_the_pool_does_not_depend_on_the_runtime_that_had_it() {
     let (_server, fake) = server();

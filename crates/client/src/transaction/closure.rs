@@ -15,7 +15,7 @@ use super::{BEGIN_CONCURRENT, Begin, ClosureTransaction, Transaction};
 use crate::transport::leader::Backoff;
 use crate::{Database, DriverError};
 
-/// Runs of a concurrent closure before it takes the write slot at its BEGIN, and all its retries.
+/// A concurrent closure runs this often without the write slot. Later runs take it at BEGIN.
 const CONCURRENT_RUNS_MAX: u32 = 2;
 const CONCURRENT_RETRIES_MAX: u32 = 10;
 
@@ -24,8 +24,8 @@ const CONCURRENT_RETRIES_MAX: u32 = 10;
 pub struct TransactionOptions {
     /// Time at which the transaction takes its locks.
     pub begin: Begin,
-    /// Maximum number of retries of the closure; the default is 0. The closure runs again after
-    /// a [conflict](DriverError::is_conflict), and when the leader is lost before the commit. A retry
+    /// Maximum number of retries of the closure; the default is 0. The closure runs again after a
+    /// [conflict](DriverError::is_conflict), and when the leader is lost before the commit. A retry
     /// also repeats what the closure does outside the database.
     pub retries_max: u32,
 }

@@ -126,24 +126,25 @@ impl Database {
     {
         let deadline = Instant::now() + self.call_timeout();
         let mut backoff = Backoff::new(&self.client().inner.options);
-        let mut doubt = None;
+        let mut in_doubt = None;
         loop {
             // Without a quorum's confirmation, a deposed leader could deny a commit of the new one.
-            let database = match doubt {
+            let database = match in_doubt {
                 Some(_) => self.clone().read_level(ReadLevel::Linearizable),
                 None => self.clone(),
             };
             let transaction = match database.begin_once(id, Begin::Immediate).await {
                 Ok(BeginOnce::Begun(transaction)) => {
                     // The server began the transaction, so no earlier COMMIT was executed.
-                    doubt = None;
+                    in_doubt = None;
                     transaction
                 }
                 Ok(BeginOnce::AlreadyCommitted(outcome)) => return Ok(outcome),
-                // If an earlier COMMIT had an unknown outcome, `doubt` holds that error. Return it,
-                // because the transaction may be committed.
-                Err(error) => return Err(doubt.unwrap_or(error).into()),
+                // If an earlier COMMIT had an unknown outcome, `in_doubt` holds that error. Return
+                // it, because the transaction may be committed.
+                Err(error) => return Err(in_doubt.unwrap_or(error).into()),
             };
+
             let (transaction, owner) = transaction.lend();
             let done = work(transaction).await;
             let mut transaction = match take(&owner) {
@@ -153,6 +154,7 @@ impl Database {
                     return Err(done.err().unwrap_or(DriverError::Invalid(text.to_owned()).into()));
                 }
             };
+
             let error = match done {
                 Ok(outcome) => match transaction.end_with(&outcome).await {
                     Ok(()) => return Ok(outcome),
@@ -166,12 +168,15 @@ impl Database {
                     continue;
                 }
             };
+
+            // The commit has failed. A retry is safe even if its outcome is unknown, because of the
+            // id.
             let again = [Fate::RetryHere, Fate::RetryElsewhere, Fate::OutcomeUnknown];
             if !again.contains(&error.fate()) || !backoff.wait(deadline).await {
                 return Err(error.into());
             }
             if error.fate() == Fate::OutcomeUnknown {
-                doubt = Some(error);
+                in_doubt = Some(error);
             }
         }
     }

@@ -53,8 +53,8 @@ pub trait Dial: Send + Sync {
         false
     }
 
-    /// Returns true if another program passes the connections on. It may know addresses of any form.
-    /// And it may close a new connection, because its own next step has failed.
+    /// Returns true if another program passes the connections on. It may know addresses of any
+    /// form. And it may close a new connection, because its own next step has failed.
     fn has_relay(&self) -> bool {
         false
     }
@@ -104,7 +104,7 @@ pub(crate) fn check(address: &str) -> Result<(), DriverError> {
     check_listen(address).map_err(DriverError::Invalid)
 }
 
-/// Like [`check`], unless `dial` knows better.
+/// Like [`check`], but accepts any address if `dial` has a relay, which may know other forms.
 pub(crate) fn check_for(dial: &dyn Dial, address: &str) -> Result<(), DriverError> {
     if dial.has_relay() { Ok(()) } else { check(address) }
 }

@@ -98,7 +98,7 @@ pub(crate) struct Connection {
     /// and adding a new timer would wake the runtime.
     timer: Pin<Box<Sleep>>,
     polling: Polling,
-    /// Set if calls use this connection to reach the leader. They leave a frozen leader.
+    /// Set if calls use this connection to reach the leader. They stop waiting if it is frozen.
     pub(crate) leaders: Option<Arc<Leaders>>,
     _open: OpenMark,
 }
@@ -329,6 +329,7 @@ impl Connection {
             let encoded = request.encode(&mut self.out);
             encoded.map_err(|error| Fault::NotSent(error.to_string()))?;
         }
+
         let (leaders, address) = (self.leaders.as_ref(), &self.address);
         // A server executes only whole frames, so nothing runs before the last byte is written.
         let write = self.stream.write_all(&self.out);
@@ -336,6 +337,7 @@ impl Connection {
         self.out.clear();
         // A wrapping stream such as TLS may still hold bytes.
         write_by(leaders, address, deadline, self.stream.flush()).await.map_err(Fault::Lost)?;
+
         // Only requests that run statements count as interruptible. `interrupt` discards answers
         // until it reads Empty, the answer to Interrupt. Other requests may be answered with Empty
         // too, which would end that loop too early. And the answer to Prepare must not be
@@ -407,6 +409,7 @@ impl Connection {
             if self.in_transaction && self.polling.poll(&*self.stream, &mut self.decoder) {
                 continue;
             }
+
             let (leaders, since) = (self.leaders.as_ref(), Instant::now());
             let due = leaders.map_or(deadline, |it| deadline.min(since + it.silence_max()));
             let mut reading = pin!(self.stream.read_buf(self.decoder.space()));
@@ -420,6 +423,8 @@ impl Connection {
                 // Uses a new timer, because the runtime of the stored timer may have ended.
                 timeout_at(due, reading.as_mut()).await.ok()
             };
+
+            // The answer is slow. Wait on, but check meanwhile whether the leader is frozen.
             if read.is_none() && due < deadline {
                 let reading = timeout_at(deadline, reading);
                 let late = Box::pin(unless_frozen(leaders, &self.address, since, reading)).await;
@@ -453,8 +458,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends Hello, the first request of each connection. Without it, the server would cut each text
-    /// value in a row at its first NUL. Returns the server's answer if that is a refusal.
+    /// Sends Hello, the first request of each connection. Without it, the server would cut each
+    /// text value in a row at its first NUL. Returns the server's answer if that is a refusal.
     pub(crate) async fn greet(
         &mut self,
         create: bool,

@@ -3,7 +3,7 @@
 //! until a node says that it leads.
 //!
 //! Each round begins with a [vote](super::vote) of the given addresses on the client's cluster. The
-//! search believes only the nodes of that cluster.
+//! search trusts only the nodes of that cluster.
 //!
 //! All callers share one search, and each waits until its own deadline. The search ends when it
 //! finds a leader, or after [`Options::call_timeout`](crate::Options).
@@ -44,7 +44,7 @@ use quire_base::Randomness;
 
 const PROBES_MAX: usize = 10;
 
-/// Maximum number of times that members are asked again while a round waits for a silent address.
+/// Maximum number of times that members are asked again while a round waits for a slow address.
 const REPEATS_MAX: usize = 16;
 
 type Search = Shared<BoxFuture<'static, Option<Arc<str>>>>;
@@ -210,7 +210,7 @@ impl Leaders {
         self.state.lock().members.no_leader()
     }
 
-    /// Notes that an address failed or does not lead, and the reason.
+    /// Records that an address failed or does not lead, and the reason.
     pub(crate) fn demote(&self, address: &Arc<str>, outcome: Outcome) {
         let mut state = self.state.lock();
         if state.current.as_ref() == Some(address) {
@@ -289,21 +289,21 @@ impl Leaders {
     async fn search(&self, without: Option<&Arc<str>>, deadline: Instant) -> Option<Found> {
         let mut backoff = Backoff::in_search(&self.options);
         while !self.closed.load(Ordering::Acquire) {
-            let mut bystanders = Vec::new();
+            let mut non_leaders = Vec::new();
             self.load(deadline).await;
             let (given, [known, first]) = {
                 let mut state = self.state.lock();
                 state.members.note_tie(None);
                 (state.members.given(), state.members.candidates())
             };
-            let mut found = self.ask(&known, &given, without, deadline, &mut bystanders).await;
+            let mut found = self.ask(&known, &given, without, deadline, &mut non_leaders).await;
             if let Ok(None) = found {
                 // The store's first list decides only if no member of its present one answers.
-                let voters = if bystanders.is_empty() { &first[..] } else { &[] };
-                found = self.ask(&first, voters, without, deadline, &mut bystanders).await;
+                let voters = if non_leaders.is_empty() { &first[..] } else { &[] };
+                found = self.ask(&first, voters, without, deadline, &mut non_leaders).await;
             }
             match found {
-                Ok(None) => self.ask_why(bystanders, deadline).await,
+                Ok(None) => self.ask_why(non_leaders, deadline).await,
                 Ok(found) => return found,
                 Err(tie) => {
                     self.state.lock().members.note_tie(Some(tie));
@@ -329,15 +329,15 @@ impl Leaders {
         }
     }
 
-    /// Asks addresses, and the leaders that they name, until one leads the cluster of `voters`.
-    /// The error says that those disagree.
+    /// Asks addresses, and the leaders that they name, until one leads the cluster of `voters`. The
+    /// error says that the voters disagree on the cluster.
     async fn ask(
         &self,
         addresses: &[String],
         voters: &[String],
         without: Option<&Arc<str>>,
         deadline: Instant,
-        bystanders: &mut NonLeaders,
+        non_leaders: &mut NonLeaders,
     ) -> Result<Option<Found>, String> {
         let mut asked: HashSet<String> = without.iter().map(|it| it.to_string()).collect();
         let mut voters: HashSet<&str> =
@@ -356,6 +356,8 @@ impl Leaders {
                     (address, follow, probe)
                 });
             }
+
+            // Wait for the next answer, the end of the vote, or the time to ask the others again.
             let repeat_at = Instant::now() + self.options.probe_timeout / 8;
             let repeat_at = (repeats < REPEATS_MAX).then_some(repeat_at);
             let due = match vote.verdict() {
@@ -374,15 +376,15 @@ impl Leaders {
                     if probe.connection().is_some() {
                         vote.hear();
                     }
-                    // The end of the search must not pass for the failure of a slow majority.
+                    // A probe cut off by the deadline is no failure: a slow majority may exist.
                     if Instant::now() < deadline && voters.remove(&*address) {
                         vote.cast(&address, probe.cluster());
                     }
                     unjudged.push((address, follow, probe));
                 }
-                // The silent address may be a frozen leader, and the others may have replaced it.
+                // The slow address may be a frozen leader that the others have replaced.
                 Err(_) if due == repeat_at => {
-                    queue.extend(bystanders.drain(..).map(|(to, open)| (to, true, Some(open))));
+                    queue.extend(non_leaders.drain(..).map(|(to, open)| (to, true, Some(open))));
                     repeats += 1;
                 }
                 Err(_) => {}
@@ -396,6 +398,8 @@ impl Leaders {
                 }
                 _ => true,
             };
+
+            // An answer that names a cluster waits until the vote has chosen ours.
             let is_due = |(.., probe): &mut (_, _, Probe)| !is_open || probe.cluster().is_none();
             for (address, follow, probe) in unjudged.extract_if(.., is_due) {
                 let (outcome, connection) = match self.believe(&address, probe) {
@@ -418,9 +422,9 @@ impl Leaders {
                 };
                 self.state.lock().members.note(&address, outcome);
                 if let Some(connection) = connection
-                    && bystanders.len() < PROBES_MAX
+                    && non_leaders.len() < PROBES_MAX
                 {
-                    bystanders.push((address, connection));
+                    non_leaders.push((address, connection));
                 }
             }
         }
@@ -447,9 +451,9 @@ impl Leaders {
         connection.request(request, deadline).await
     }
 
-    /// Asks each server in `bystanders` why there is no leader, for the client's error message. A
+    /// Asks each server in `non_leaders` why there is no leader, for the client's error message. A
     /// dqlite server refuses this Status request.
-    async fn ask_why(&self, bystanders: NonLeaders, deadline: Instant) {
+    async fn ask_why(&self, non_leaders: NonLeaders, deadline: Instant) {
         let answered = deadline.min(Instant::now() + self.options.probe_timeout);
         let ask = |(address, mut connection): (Arc<str>, Box<Connection>)| async move {
             if let Ok(Response::StatusOk(status)) =
@@ -458,7 +462,7 @@ impl Leaders {
                 self.state.lock().members.note_status(&address, status);
             }
         };
-        futures_util::future::join_all(bystanders.into_iter().map(ask)).await;
+        futures_util::future::join_all(non_leaders.into_iter().map(ask)).await;
     }
 
     async fn probe(

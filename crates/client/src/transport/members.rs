@@ -117,7 +117,7 @@ impl Members {
         [known, first]
     }
 
-    /// Notes which node of the client's cluster has answered at `address`.
+    /// Records which node of the client's cluster has answered at `address`.
     pub(super) fn note_node(&mut self, address: &str, node: Option<u64>) {
         if self.nodes.len() >= 2 * SERVERS_MAX {
             self.nodes.clear();
@@ -130,7 +130,7 @@ impl Members {
         self.nodes.get(address).copied()
     }
 
-    /// Notes why a round of the search could choose no cluster, or that it could.
+    /// Records why a round of the search could choose no cluster, or that it could.
     pub(super) fn note_tie(&mut self, tie: Option<String>) {
         self.tie = tie;
     }
@@ -158,8 +158,8 @@ impl Members {
         self.hints.push(address.to_owned());
     }
 
-    /// Notes the report of a node that knows no leader. The next round of the search for the leader
-    /// also asks the members that the report lists.
+    /// Records the report of a node that knows no leader. The next round of the search for the
+    /// leader also asks the members that the report lists.
     pub(super) fn note_status(&mut self, address: &str, status: Status) {
         for member in &status.members {
             let of = member.address.to_string();
@@ -173,7 +173,7 @@ impl Members {
         }
     }
 
-    /// Notes that `address` leads. Clears all status reports, and the last failure of `address`.
+    /// Records that `address` leads. Clears all status reports, and the last failure of `address`.
     pub(super) fn note_leader(&mut self, address: &str) {
         self.status_reports.clear();
         self.attempts.retain(|attempt| attempt.address != address);
@@ -194,24 +194,26 @@ impl Members {
         if let Some(why) = self.tie.clone().or_else(|| self.why_out_of_reach(&voters)) {
             return DriverError::NoLeader { why, attempts: self.attempts.clone() };
         }
+
         let asked = |(id, address): (u64, String)| {
             let answers = |it: &Attempt| it.outcome.voice() == Reachability::Answers;
             let is_its = |it: &Attempt| self.node_at(&it.address) == Some(id);
-            let voice = match self.outcome_of(&address) {
+            let state = match self.outcome_of(&address) {
                 _ if self.attempts.iter().any(|it| is_its(it) && answers(it)) => {
                     Reachability::Answers
                 }
                 Some(outcome) => outcome.voice(),
                 None => Reachability::Silent("was not asked".to_owned()),
             };
-            (address, voice)
+            (address, state)
         };
         let known = !voters.is_empty();
         let unknown = || self.candidates().concat().into_iter().map(|address| (0, address));
         let members = if known { voters } else { unknown().collect() };
         let asked: Vec<(String, Reachability)> = members.into_iter().map(asked).collect();
         let mut why = quorum::no_leader(&asked, known);
-        let answering = asked.iter().filter(|(_, voice)| *voice == Reachability::Answers).count();
+
+        let answering = asked.iter().filter(|(_, state)| *state == Reachability::Answers).count();
         // If too few voters answer, `why` already gives the cause. If a majority answers, or the
         // voters are unknown, the client cannot tell the cause. Then add the nodes' own reasons.
         let enough = !known || answering >= quorum::votes_needed(asked.len());
@@ -233,8 +235,8 @@ impl Members {
 
     /// Explains that a node names a leader, but no voter answers at its listed address.
     fn why_out_of_reach(&self, voters: &[(u64, String)]) -> Option<String> {
-        let is_silent = |it: &&Outcome| it.voice() != Reachability::Answers;
-        let failure = |address: &str| self.outcome_of(address).filter(is_silent);
+        let is_unreachable = |it: &&Outcome| it.voice() != Reachability::Answers;
+        let failure = |address: &str| self.outcome_of(address).filter(is_unreachable);
         if voters.is_empty() || !voters.iter().all(|(_, address)| failure(address).is_some()) {
             return None;
         }

@@ -56,7 +56,7 @@ pub(crate) struct Wanted<'a> {
     pub(crate) follower: bool,
 }
 
-/// A place in the pool, with an idle connection if one fits.
+/// A permit for one connection, with an idle connection if one fits.
 pub(crate) struct Slot {
     pool: Arc<Pool>,
     permit: OwnedSemaphorePermit,
@@ -97,7 +97,7 @@ impl Pool {
         self.background.clone()
     }
 
-    /// Waits for a place and takes the idle connection that fits best.
+    /// Waits for a slot and takes the idle connection that fits best.
     pub(crate) async fn slot(
         self: &Arc<Self>,
         wanted: Wanted<'_>,
@@ -207,7 +207,7 @@ impl Slot {
         self.idle.take()
     }
 
-    /// Puts a connection into this place and lends it.
+    /// Puts a connection into this slot and lends it.
     pub(crate) fn lend(self, connection: Box<Connection>) -> Lent {
         Lent { connection: Some(connection), pool: self.pool, permit: Some(self.permit) }
     }

@@ -1,5 +1,5 @@
 //! Decides which cluster a client means. Each given address votes for the cluster of the node that
-//! answers there. A node that tells no cluster has no vote, and passes as a member of any.
+//! answers there. A node that reports no cluster has no vote, and passes as a member of any.
 //!
 //! *Invariant*: a majority of the given addresses waits for no other address.
 
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Wait for silent addresses that could only cause a tie, or a change of the client's cluster.
+/// Wait for outstanding votes that could only cause a tie, or a change of the client's cluster.
 const SHORT_WAIT: Duration = Duration::from_millis(200);
 
-/// Wait for silent addresses that could outvote the others, as a distant cluster does a near one.
+/// Wait for outstanding votes that could change the winner: the majority may be far away.
 const LONG_WAIT: Duration = Duration::from_secs(1);
 
 /// The public id of a cluster. `quire cluster name` shows it as 16 hexadecimal digits.
@@ -29,7 +29,7 @@ pub struct Vote {
     /// The result of the last search. It stays if no address votes.
     last: Option<ClusterId>,
     /// Number of given addresses that have neither answered nor failed.
-    silent: usize,
+    outstanding: usize,
     /// Each cluster with its addresses, the strongest first.
     clusters: Vec<(ClusterId, Vec<String>)>,
     /// Time of the first answer of any node.
@@ -41,7 +41,7 @@ pub struct Vote {
 pub enum Verdict {
     /// Wait for the next answer, at most until this time.
     Open(Option<Instant>),
-    /// `None` if no node has ever told a cluster.
+    /// `None` if no node has ever reported a cluster.
     Chosen(Option<ClusterId>),
     /// No cluster has the most votes. Holds the message for the user.
     Tied(String),
@@ -50,10 +50,10 @@ pub enum Verdict {
 impl Vote {
     /// Begins a vote among `given` addresses.
     pub fn new(given: usize, last: Option<ClusterId>) -> Vote {
-        Vote { last, silent: given, clusters: Vec::new(), heard: None }
+        Vote { last, outstanding: given, clusters: Vec::new(), heard: None }
     }
 
-    /// Notes that a node has answered, at whichever address. The wait for the others begins.
+    /// Records that a node has answered, at whichever address. The wait for the others begins.
     pub fn hear(&mut self) {
         self.heard.get_or_insert_with(Instant::now);
     }
@@ -62,9 +62,9 @@ impl Vote {
         self.heard.is_some()
     }
 
-    /// Counts a given address. `None` means that it has failed, or has told no cluster.
+    /// Counts a given address. `None` means that it has failed, or has reported no cluster.
     pub fn cast(&mut self, address: &str, cluster: Option<ClusterId>) {
-        self.silent = self.silent.saturating_sub(1);
+        self.outstanding = self.outstanding.saturating_sub(1);
         let Some(cluster) = cluster else { return };
         match self.clusters.iter_mut().find(|(id, _)| *id == cluster) {
             Some((_, addresses)) => addresses.push(address.to_owned()),
@@ -75,14 +75,15 @@ impl Vote {
 
     /// Returns the state at this moment.
     pub fn verdict(&self) -> Verdict {
-        let votes = |place: usize| self.clusters.get(place).map_or(0, |(_, it)| it.len());
+        let votes = |rank: usize| self.clusters.get(rank).map_or(0, |(_, it)| it.len());
         let (lead, is_tied) = (votes(0) - votes(1), votes(1) > 0 && votes(0) == votes(1));
         let best = self.clusters.first().map(|(id, _)| *id).or(self.last);
-        let wait = if lead == self.silent || best == self.last { SHORT_WAIT } else { LONG_WAIT };
+        let wait =
+            if lead == self.outstanding || best == self.last { SHORT_WAIT } else { LONG_WAIT };
         match self.heard.map(|heard| heard + wait) {
-            _ if is_tied && self.silent == 0 => Verdict::Tied(self.describe()),
+            _ if is_tied && self.outstanding == 0 => Verdict::Tied(self.describe()),
             _ if is_tied => Verdict::Open(None),
-            _ if self.silent == 0 || lead > self.silent => Verdict::Chosen(best),
+            _ if self.outstanding == 0 || lead > self.outstanding => Verdict::Chosen(best),
             Some(until) if until <= Instant::now() => Verdict::Chosen(best),
             until => Verdict::Open(until),
         }

@@ -27,7 +27,7 @@ impl ParameterCount {
         Err(DriverError::Invalid(format!("{}: pass None for NULL", given.against(wanted))))
     }
 
-    /// Adds the numbers to the server's error for a surplus value, which has none.
+    /// Adds the numbers to the server's error for too many values, which names no numbers.
     pub(crate) fn explain(self, text: &str, error: DriverError) -> DriverError {
         match error {
             DriverError::Sqlite { code, message }
@@ -53,8 +53,8 @@ fn wanted(text: &str) -> usize {
         .fold(0, usize::saturating_add)
 }
 
-/// A bound of [`wanted`] that needs no tokens. Each sign adds at most one parameter, unless a number
-/// follows it.
+/// A bound of [`wanted`] that needs no tokens. Each sign adds at most one parameter, unless a
+/// number follows it.
 fn wanted_max(text: &str) -> usize {
     let bytes = text.as_bytes();
     let has_number = bytes.windows(2).any(|pair| matches!(pair, [b'?', b'0'..=b'9']));
@@ -62,7 +62,7 @@ fn wanted_max(text: &str) -> usize {
     if has_number { usize::MAX } else { signs.count() }
 }
 
-/// The arguments of its module are only text.
+/// In CREATE VIRTUAL TABLE, a `?` or `:name` among the module's arguments is no parameter.
 fn creates_virtual_table(statement: &str) -> bool {
     sql::Verb::of(statement) == sql::Verb::Create
         && sql::words(statement).nth(1).is_some_and(|word| word.eq_ignore_ascii_case("VIRTUAL"))

@@ -95,8 +95,8 @@ impl IntoParams for NamedParams {
                     return invalid(format!("the parameter {name} has no value"));
                 };
                 values.resize(values.len().max(start + number), Value::Null);
-                if let Some(place) = values.get_mut(start + number - 1) {
-                    place.clone_from(value);
+                if let Some(slot) = values.get_mut(start + number - 1) {
+                    slot.clone_from(value);
                 }
                 names.push(name);
             }

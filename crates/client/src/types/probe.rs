@@ -1,8 +1,8 @@
 //! Recognises the type that asks a deserializer for a value.
 //!
-//! serde tells a deserializer only "I want a string", and hands it a visitor. Each type of `chrono`,
-//! `time` and `serde_json` has a visitor of its own, so the visitor says who asks. A field with
-//! `deserialize_with` has another visitor, and so gets its column unchanged.
+//! serde tells a deserializer only "I want a string", and hands it a visitor. Each type of
+//! `chrono`, `time` and `serde_json` has a visitor of its own, so the visitor says who asks. A
+//! field with `deserialize_with` has another visitor, and so gets its column unchanged.
 
 use std::any::TypeId;
 

@@ -210,7 +210,7 @@ impl<'a> RowStream<'a> {
     async fn read(&mut self) -> Result<(), DriverError> {
         let deadline = Instant::now() + self.timeout;
         let effect = self.effect;
-        let tell = |failure| match failure {
+        let to_error = |failure| match failure {
             AttemptError::Fail(error) => error,
             AttemptError::Again(outcome) => {
                 DriverError::StreamBroken { cause: outcome.to_string() }
@@ -229,10 +229,10 @@ impl<'a> RowStream<'a> {
                 Ok(())
             }
             Ok(Response::Failure { code, message }) => {
-                Err(tell(classify_failure(effect, code, &message)))
+                Err(to_error(classify_failure(effect, code, &message)))
             }
             Ok(_) => Err(unexpected("no rows")),
-            Err(fault) => Err(tell(classify_fault(effect, &fault))),
+            Err(fault) => Err(to_error(classify_fault(effect, &fault))),
         }
     }
 

@@ -135,7 +135,7 @@ impl Row {
     }
 
     fn error(&self, mismatch: Mismatch) -> DriverError {
-        let problem = if mismatch.placed {
+        let problem = if mismatch.has_column {
             mismatch.text
         } else {
             format!("{} (its columns are {})", mismatch.text, self.columns.join(", "))
@@ -201,20 +201,20 @@ impl Rows {
 struct Mismatch {
     text: String,
     /// True when the text names the column.
-    placed: bool,
+    has_column: bool,
 }
 
 impl Mismatch {
     fn new(text: String) -> Mismatch {
-        Mismatch { text, placed: false }
+        Mismatch { text, has_column: false }
     }
 
     fn in_column(self, name: &str, value: &Value) -> Mismatch {
-        if self.placed {
+        if self.has_column {
             return self;
         }
         let kind = kind(value);
-        Mismatch { text: format!("column `{name}` holds {kind}: {}", self.text), placed: true }
+        Mismatch { text: format!("column `{name}` holds {kind}: {}", self.text), has_column: true }
     }
 }
 
@@ -397,7 +397,7 @@ impl<'r> RowDe<'r> {
         RowFields { may_be_json: false, ..self.fields() }
     }
 
-    /// True when the only column is a time for `V`. Some times ask for a tuple, as a row's type does.
+    /// True when the only column is a time for `V`. Like rows, some times are read as tuples.
     #[cfg(any(feature = "chrono", feature = "time"))]
     fn is_time_for<V>(self) -> bool {
         matches!(&*self.0.values, [value] if ForVisitor::of::<V>(value).is_some())

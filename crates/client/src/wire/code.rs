@@ -93,7 +93,7 @@ pub const ALREADY_OPEN: &str = "a database for this connection is already open";
 pub const LOCKED: &str = "database is locked";
 /// Text of [`BUSY`] during a membership change.
 pub const MEMBERSHIP_BUSY: &str = "a configuration change is already in progress";
-/// Text of [`ERROR`] for a bad or surplus parameter.
+/// Text of [`ERROR`] for a bad or extra parameter.
 pub const BIND_PARAMETERS: &str = "bind parameters";
 /// Text of [`ERROR`] for several statements where one is expected.
 pub const NONEMPTY_TAIL: &str = "nonempty statement tail";

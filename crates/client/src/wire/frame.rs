@@ -183,9 +183,9 @@ pub(super) fn close(
 ) -> Result<(), WireError> {
     let body = out.len().saturating_sub(start).saturating_sub(Header::BYTES);
     let words = u32::try_from(body / WORD);
-    let place = out.get_mut(start..).and_then(|message| message.first_chunk_mut());
-    if let (Ok(words), Some(place)) = (words, place) {
-        *place = Header { words, kind, schema }.to_bytes();
+    let header = out.get_mut(start..).and_then(|message| message.first_chunk_mut());
+    if let (Ok(words), Some(header)) = (words, header) {
+        *header = Header { words, kind, schema }.to_bytes();
         return Ok(());
     }
     out.truncate(start);

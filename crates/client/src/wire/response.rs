@@ -44,7 +44,7 @@ pub mod kind {
     pub const FILES: u8 = 9;
     /// Type of [`super::Response::Metadata`].
     pub const METADATA: u8 = 10;
-    /// Type of a message that stands for a [`super::Response::Rows`]. This client never asks for it.
+    /// Type of a message that replaces a [`super::Response::Rows`]. This client never asks for it.
     pub const COLUMNS: u8 = 147;
     /// Type of [`super::Response::HelloOk`].
     pub const HELLO_OK: u8 = 128;

@@ -25,7 +25,7 @@ const DONE: u64 = u64::MAX;
 /// Marker of every message except the last.
 const PART: u64 = 0xEEEE_EEEE_EEEE_EEEE;
 
-/// A message is worth its form as columns from this many rows on.
+/// A message with at least this many rows is sent column by column, if the client asks for that.
 const COLUMNS_ROWS_MIN: usize = 16;
 
 /// End of a Rows message.

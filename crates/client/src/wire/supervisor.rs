@@ -47,7 +47,7 @@ pub enum SupervisorAction {
 }
 
 /// A part of a commit. All pieces of a commit use one connection, and differ only in their number,
-/// their pages and `is_last`. A connection must send a small request before it may send a large one.
+/// their pages and `is_last`. A connection must send a small request before a large one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Piece {
     /// The version on which the commit is made.

@@ -190,7 +190,7 @@ impl Table {
         let mut all =
             vec![format!("CREATE TABLE {COPY} AS SELECT {} FROM {target}", values.join(", "))];
 
-        // DROP TABLE would delete the table's counter, so that waits under another name.
+        // DROP TABLE would delete the table's counter, so its row is renamed meanwhile.
         let has_counter = tokens(&create).any(|token| is(Some(token), "AUTOINCREMENT"));
         let name = self.name.replace('\'', "''");
         let rename_counter = |old: &str, new: &str| {

@@ -1,6 +1,6 @@
 //! Finds the child tables whose references a file cannot break, so that no check reads them.
 //!
-//! *Invariant*: a word counts as a changed table unless its place proves that it is none.
+//! *Invariant*: a word counts as a changed table unless its position (after JOIN, say) denies it.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +20,8 @@ fn normalized(name: &str) -> String {
     name.to_ascii_lowercase().replace(['"', '\'', '`'], "")
 }
 
-/// False for a statement that keeps all rows and keys: a query, a new index, or a new column without
-/// a reference.
+/// False for a statement that keeps all rows and keys: a query, a new index, or a new column
+/// without a reference.
 pub(super) fn may_break(statement: &str) -> bool {
     let tokens = tokens(statement);
     let has = |words: &str, within: usize| tokens.iter().take(within).any(|token| token.is(words));

@@ -1,7 +1,7 @@
 //! The registration of an instance whose program gives none.
 //!
-//! Such an instance may never return with the same identity, as a pod does not. So its row goes
-//! when it closes, or once it is offline.
+//! Like a pod in Kubernetes, such an instance may never return with the same identity. So its row
+//! goes when it closes, or once it is offline.
 //!
 //! *Invariant*: two running instances never have the same id. No other kind of row is removed by
 //! its age.
@@ -28,8 +28,8 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// The instance that locks `dir` succeeds its last holder, and so need not wait until that one
-    /// is offline. Any other instance gets a random key.
+    /// The instance that locks `dir` gets the same key as the last one that did. So it takes over
+    /// that row, and need not wait until it is offline. Any other instance gets a random key.
     pub(crate) fn of(dir: &Path) -> Claim {
         let random = || Claim { key: RandomState::new().hash_one(0).to_string(), _lock: None };
         Claim::by_lock(dir).unwrap_or_else(random)

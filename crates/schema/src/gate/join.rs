@@ -60,8 +60,8 @@ pub(crate) async fn register(
     published.map(drop).within("failed to update node version info")
 }
 
-/// Checks that a new node has the level of all others, and adds a row for it. The row's column
-/// `pending` marks the node as still joining, until the node passes the schema gate.
+/// Checks that a new node has the schema level of all others, and adds a row for it. The row's
+/// column `pending` marks the node as still joining, until the node passes the schema gate.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! Level of a node: the updates and the API extensions of its program.
+//! Schema level of a node: the updates and the API extensions of its program.
 //!
 //! A *module* is a named list of schema updates. The *parts* of a level are its modules and its
 //! list of extensions. Two levels are compared part by part. Modules are compared by their number
@@ -124,7 +124,7 @@ pub struct Detail {
     pub extensions: Option<Vec<String>>,
 }
 
-/// Level of a node.
+/// Schema level of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Level {
     /// Number of updates in all modules.

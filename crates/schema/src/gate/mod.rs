@@ -1,4 +1,4 @@
-//! Schema gate: publishes this node's level, and migrates when all nodes can use the result.
+//! Schema gate: publishes this node's schema level, and migrates when all nodes can use the result.
 //!
 //! An attempt is one transaction of the schema engine. Its check writes this node's row, reads all
 //! rows, and asks [`verdict`] whether the node passes, waits or fails. The application's own check,
@@ -45,6 +45,7 @@ pub const UNCLUSTERED: &str = "0.0.0.0";
 /// directory given to [`ensure_schema`](super::Cluster::ensure_schema).
 pub const PATCH_FILE: &str = "patch.global.sql";
 
+/// What the gate knows about this node.
 #[derive(Clone)]
 pub(super) struct Own {
     pub(super) level: Level,
@@ -68,11 +69,11 @@ pub(super) struct Tried {
     pub(super) no_nodes: bool,
     /// Number of nodes that this node must wait for, if it must.
     pub(super) behind: Option<usize>,
-    /// Those nodes.
+    /// The nodes that `behind` counts.
     pub(super) awaited: Vec<nodes::NodeRow>,
     /// True when an update or the flattened schema has run.
     pub(super) has_migrated: bool,
-    /// True when one of these or the patch file has run.
+    /// True when an update, the flattened schema or the patch file has run.
     has_changed: bool,
     /// True when a copy from before that change is written.
     has_copy: bool,
@@ -106,7 +107,9 @@ pub(super) async fn attempt(
         on_change: Box::new(on_change),
         tried: Mutex::default(),
     });
-    let [checks, hooks, finishes] = [(); 3].map(|()| attempt.clone());
+    let checks = attempt.clone();
+    let hooks = attempt.clone();
+    let finishes = attempt.clone();
     schema.file(disk.clone(), PATCH_FILE, own.dir.join(PATCH_FILE).display().to_string());
     schema.check(Arc::new(move |current, tx| Box::pin(checks.clone().check(current, tx))));
     schema.hook(Arc::new(move |change, tx| Box::pin(hooks.clone().hook(change, tx))));
@@ -271,9 +274,9 @@ async fn stored_level(tx: &mut dyn Tx, node: &Registration) -> Result<Option<Lev
     Ok(rows::<LevelRow>(tx, &sql, params![node.id.cast_signed()]).await?.pop().map(level_of))
 }
 
-/// After the levels of others have refused this node, takes out of its row what its build lacks.
-/// Otherwise nodes that all run one build could refuse each other for ever, by the rows of a build
-/// that is gone. Returns false, and changes nothing, unless the build fits the database.
+/// After this node was refused for the levels of others, lowers the level in its row to what its
+/// build has. Otherwise nodes that all run one build could refuse each other for ever, by the rows
+/// of a build that is gone. Returns false, and changes nothing, unless the build fits the database.
 pub(super) async fn lower_own_row(
     tx: &mut dyn Tx,
     schema: &Schema,

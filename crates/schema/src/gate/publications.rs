@@ -1,8 +1,8 @@
-//! The table `quire_publications`: who has published the level in a row of `quire_nodes`, and in
-//! which database.
+//! The table `quire_publications`: who has published the schema level in a row of `quire_nodes`,
+//! and in which database.
 //!
-//! Only releases that know the marks of compatible updates write it. An import or a restore gives
-//! the database another id, so the rows of a copy prove nothing about the nodes that run now.
+//! Only releases that know compatibility marks write it. An import or a restore gives the database
+//! another id, so the rows of a copy prove nothing about the nodes that run now.
 //!
 //! *Invariant*: when any other program writes a node's level, or passes the gate for it, a trigger
 //! deletes that node's publication.
@@ -37,7 +37,7 @@ async fn exists(tx: &mut dyn Tx) -> Result<bool, Error> {
     has_table(tx, "quire_publications").await
 }
 
-/// Returns false if this program may not change the schema. It needs no such right to pass the gate.
+/// Returns false if this program may not change the schema. Passing the gate needs no such right.
 async fn create(tx: &mut dyn Tx) -> Result<bool, Error> {
     match execute(tx, TABLE, params![]).await {
         Err(error) if error.kind == DatabaseErrorKind::Refused => return Ok(false),

@@ -1,5 +1,5 @@
 //! A *rehearsal* runs the missing updates on a private copy of the database, as the gate would run
-//! them on the real one. It reads no levels, and no patch file.
+//! them on the real one. It reads no schema levels, and no patch file.
 //!
 //! *Invariant*: no update in Rust runs, because it may have effects outside of the copy.
 

@@ -16,7 +16,7 @@ use crate::nodes::NodeRow;
 /// State of this node's gate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gate {
-    /// The gate has not finished its first check of the nodes' levels.
+    /// The gate has not finished its first check of the nodes' schema levels.
     Starting,
     /// This node has been changing the schema since this instant.
     Migrating(Instant),
@@ -96,8 +96,8 @@ impl NodeStatus {
         match self {
             NodeStatus::Online => "fully operational".to_owned(),
             NodeStatus::Migrating(time) => format!("migrates the schema, for {} s", time.as_secs()),
-            NodeStatus::Offline(silent) => {
-                format!("no heartbeat since {}", humantime::format_duration(*silent))
+            NodeStatus::Offline(age) => {
+                format!("no heartbeat since {}", humantime::format_duration(*age))
             }
             NodeStatus::Blocked => "waiting for other nodes to be upgraded".to_owned(),
             NodeStatus::NeedsUpgrade => "runs an older version than other nodes".to_owned(),
@@ -116,8 +116,8 @@ impl NodeStatus {
     }
 
     pub(crate) fn offline(node: &NodeRow, now: i64, after: Duration) -> Option<NodeStatus> {
-        let silent = u64::try_from(now.saturating_sub(node.heartbeat)).unwrap_or(0);
-        node.is_offline(now, after).then_some(NodeStatus::Offline(Duration::from_secs(silent)))
+        let age = u64::try_from(now.saturating_sub(node.heartbeat)).unwrap_or(0);
+        node.is_offline(now, after).then_some(NodeStatus::Offline(Duration::from_secs(age)))
     }
 
     /// Returns the status of a running node with the level `own`.

@@ -1,7 +1,8 @@
 //! Decides whether a node passes the gate, waits or fails.
 //!
-//! Levels are compared by what their builds can use, so a marked update counts as if every build
-//! had it. A lower level makes the node wait. A higher or an incomparable one is an error.
+//! Schema levels are compared by what their builds can use. So an applied update with a
+//! compatibility mark counts as if every build had it. A lower level makes the node wait. A higher
+//! or an incomparable one is an error.
 //!
 //! *Invariant*: this module does no I/O. A node passes only if the build of every row that counts
 //! can use the updates that the node would apply.
@@ -20,7 +21,7 @@ pub(super) struct Facts {
     pub(super) applied: Applied,
     /// All rows, after this node has written its own.
     pub(super) rows: Vec<NodeRow>,
-    /// Rows whose nodes know marks, and have published their levels in this very database.
+    /// Rows whose nodes know compatibility marks, and have published their levels in this database.
     pub(super) published: BTreeSet<u64>,
     pub(super) arrival: Arrival,
 }
@@ -59,7 +60,7 @@ impl Facts {
     }
 
     /// True when this build differs from all others only by compatible updates. A node that does
-    /// not know marks could not start again after them.
+    /// not know compatibility marks could not start again after them.
     fn allow_early_migration(&self, own: &Level, schema: &Schema) -> bool {
         let after = self.applied.after(schema);
         let own = own.usable_on(&after);

@@ -1,8 +1,8 @@
 //! Waiting for other nodes to be upgraded, and waking the nodes that wait.
 //!
-//! A *check* is one call of `Cluster::ensure_schema`, which compares the levels of all nodes. A
-//! [`Watch`] counts the changes of the nodes' rows in `quire_nodes`. A node waits until the count
-//! differs from the count before its last check. So a change during the check counts too.
+//! A *check* is one call of `Cluster::ensure_schema`, which compares the schema levels of all
+//! nodes. A [`Watch`] counts the changes of the nodes' rows in `quire_nodes`. A node waits until
+//! the count differs from the count before its last check. So a change during the check counts too.
 //! A check also runs at least every 30 s, in case the watch misses a change.
 //!
 //! *Invariant*: two checks are at least [`PAUSE_MIN`] apart.

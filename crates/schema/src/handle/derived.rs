@@ -77,11 +77,13 @@ impl Cluster {
             return Ok(());
         }
 
-        // After an outage of the cluster, all heartbeats are old.
+        // After an outage of the cluster, all heartbeats are old. Let live instances write one.
         if offline.iter().any(|row| !row.pending && row.level != own.level) {
             parts.sleeper.sleep(OFFLINE_MIN).await;
             deadline.extend(OFFLINE_MIN);
         }
+
+        // A dead instance would hold back upgrades for ever. Remove those that were offline twice.
         let remove = |mut tx: Work| async move {
             let mut gone = derived::offline(&mut *tx, id).await?;
             gone.retain(|row| offline.iter().any(|before| before.id == row.id));
@@ -94,7 +96,8 @@ impl Cluster {
     }
 
     pub(super) async fn remove_derived_row(&self, database: &dyn Database) {
-        // The claim lasts until the row is gone, so that no successor loses its row.
+        // The claim lasts until the row is gone, or this could delete the row of the next instance
+        // that gets the same id.
         let derived = self.inner.derived.lock().take();
         let Some(registration) = derived.as_ref().and_then(|it| it.registration.as_ref()) else {
             return;

@@ -79,7 +79,7 @@ impl Cluster {
     ) -> Result<(), Error> {
         self.inner.gate.send_replace(Gate::Failed("this instance has left".to_owned()));
         let remove = |mut tx: Work| async move {
-            // A successor may have taken over the id.
+            // Another instance may have taken over the id, with its own name and address.
             let Registration { id, name, address } = registration;
             let sql = "DELETE FROM quire_nodes WHERE id = ? AND (name = ? OR address = ?)";
             Ok(execute(&mut *tx, sql, params![id.cast_signed(), name, address]).await?)
@@ -164,7 +164,7 @@ impl Cluster {
 
     async fn beat(&self, database: &Replicated) -> Result<(), Error> {
         let Some(registration) = self.attended() else { return Ok(()) };
-        // What was read before a check has opened the gate must not close it.
+        // With this lock, an outdated read cannot close a gate that a check has just opened.
         let passing = self.inner.passing.write().await;
         let opened = self.inner.instance.lock().opened.clone();
         let Some(database_id) = database.existing_id().await? else {
@@ -194,7 +194,7 @@ impl Cluster {
         Ok(write_politely(driver, &sql, registration.id).await?)
     }
 
-    /// Writes this instance's row into a database that has lost it, or has replaced the one it knew.
+    /// Writes this instance's row into a database that has lost it, or has replaced the old one.
     async fn register_again(&self, own: Own, registration: &Registration) -> Result<(), Error> {
         let own = &Arc::new(own);
         let database = self.database()?;

@@ -1,7 +1,8 @@
-//! Judges a baseline by what the histories in a database say, for the gate and for `quire migrate`.
+//! Checks a *baseline*, the last file that a database is said to contain already, against the
+//! histories in that database. The gate and `quire migrate` share these rules.
 //!
-//! *Invariant*: unless the user says to ignore the histories, the first run runs no file that one of
-//! them lists, and no file is recorded without running that they show to be missing. After the
+//! *Invariant*: unless the user says to ignore the histories, the first run runs no file that one
+//! of them lists, and no file is recorded without running that they show to be missing. After the
 //! first run, a number alone keeps a file from running only if the history has gained it since.
 
 use super::takeover::{Advice, Files, Takeover};
@@ -25,11 +26,11 @@ pub(crate) struct Start {
 
 impl Start {
     fn recorded(&self) -> impl Iterator<Item = usize> {
-        self.pending.iter().copied().filter(|place| Some(*place) <= self.baseline)
+        self.pending.iter().copied().filter(|index| Some(*index) <= self.baseline)
     }
 
     fn to_run(&self) -> impl Iterator<Item = usize> {
-        self.pending.iter().copied().filter(|place| Some(*place) > self.baseline)
+        self.pending.iter().copied().filter(|index| Some(*index) > self.baseline)
     }
 }
 
@@ -100,13 +101,13 @@ impl Takeover {
     /// True when the run would repeat the work of another tool.
     fn forbids(&self, start: &Start) -> bool {
         if start.is_first_run {
-            return start.to_run().any(|place| Some(place) <= self.last_certain());
+            return start.to_run().any(|index| Some(index) <= self.last_certain());
         }
 
         // A deployment may still use the other tool. But a project that has merged its old files
         // uses their numbers again, and a library counts its own migrations.
-        let mut judged = start.to_run().filter(|place| !start.as_written.contains(place));
-        self.fits_files() && judged.any(|place| self.identifies(place))
+        let mut judged = start.to_run().filter(|index| !start.as_written.contains(index));
+        self.fits_files() && judged.any(|index| self.identifies(index))
     }
 
     /// Fails if another tool has applied the number of a pending file since Quire's first run.
@@ -116,8 +117,8 @@ impl Takeover {
         start: &Start,
         advice: &Advice<'_>,
     ) -> Result<(), Error> {
-        let is_gained = |place: &usize| self.gained.contains(place) && !self.differs(*place);
-        let mut judged = start.to_run().filter(|place| !start.as_written.contains(place));
+        let is_gained = |index: &usize| self.gained.contains(index) && !self.differs(*index);
+        let mut judged = start.to_run().filter(|index| !start.as_written.contains(index));
         let Some(first) = judged.find(is_gained) else { return Ok(()) };
         let last = start.to_run().filter(is_gained).last().unwrap_or(first);
         let name = files.versions.path(first);
@@ -132,16 +133,17 @@ impl Takeover {
         )))
     }
 
-    /// Fails if a history contradicts the run. Returns a warning if one leaves a doubt.
+    /// Fails if a history contradicts the run. Returns a warning if one is ambiguous.
     pub(crate) fn judge(
         &self,
         files: &Files<'_>,
         start: &Start,
         advice: &Advice<'_>,
     ) -> Result<Option<String>, Error> {
-        let name = |place: usize| files.versions.path(place).escape_debug();
+        let name = |index: usize| files.versions.path(index).escape_debug();
         let first_pending = start.pending.first().copied().unwrap_or(files.texts.len());
         let explained = || self.explain(files, first_pending, advice);
+
         // A lower baseline would run a file that one of the tables has.
         if start.is_first_run && self.is_ambiguous() && start.baseline == self.last_applied() {
             let ends = self.show_ends(files);
@@ -158,8 +160,8 @@ impl Takeover {
 
         let mut warning = start.to_run().next().and_then(|first| self.show_twin(files, first));
 
-        let edited = start.recorded().filter(|place| self.edited.contains(place));
-        let edited: Vec<String> = edited.map(|place| name(place).to_string()).collect();
+        let edited = start.recorded().filter(|index| self.edited.contains(index));
+        let edited: Vec<String> = edited.map(|index| name(index).to_string()).collect();
         if !edited.is_empty() {
             warning = Some(format!(
                 "the baseline covers files that were edited after they ran, so the database may \
@@ -169,20 +171,21 @@ impl Takeover {
         }
 
         // The user may have completed a failed file by hand, as we advise.
-        if let Some(place) = start.recorded().find(|place| self.has_failed(*place)) {
-            warning = Some(format!("the baseline covers {}, which had failed", name(place)));
+        if let Some(index) = start.recorded().find(|index| self.has_failed(*index)) {
+            warning = Some(format!("the baseline covers {}, which had failed", name(index)));
         }
 
-        let is_proven = |place: usize| {
-            self.has_same(place)
-                || self.precedes_failed(place)
-                || self.has_failed(place)
-                || self.gained.contains(&place) && !self.differs(place)
+        // The baseline records files without running them, so a history should confirm each.
+        let is_proven = |index: usize| {
+            self.has_same(index)
+                || self.precedes_failed(index)
+                || self.has_failed(index)
+                || self.gained.contains(&index) && !self.differs(index)
         };
-        let Some(place) = start.recorded().find(|place| !is_proven(*place)) else {
+        let Some(index) = start.recorded().find(|index| !is_proven(*index)) else {
             return Ok(warning);
         };
-        let covers = format!("the baseline covers {}", name(place));
+        let covers = format!("the baseline covers {}", name(index));
         if !start.is_first_run {
             return Err(Error::other(format!(
                 "{covers}, but this database is migrated by Quire, and has not run that file: to \

@@ -26,7 +26,7 @@ impl Body {
         down: DownSection,
         is_as_written: bool,
     ) -> Result<Body, Error> {
-        let text = without_lone_cr(text.trim_end_matches(quire_base::text::is_invisible));
+        let text = without_bare_cr(text.trim_end_matches(quire_base::text::is_invisible));
         let sections = Sections::of(name, &text, down);
         sections.check(is_as_written)?;
         let sql = sections::blank(&sections.up, &transaction_bounds(&sections.up)?);
@@ -35,7 +35,7 @@ impl Body {
 }
 
 /// Makes a CR outside of quotes an LF, because SQLite ends a comment only there.
-fn without_lone_cr(text: &str) -> String {
+fn without_bare_cr(text: &str) -> String {
     let lines: Vec<String> = text.split("\r\n").map(|line| line.replace('\r', "\n")).collect();
     let all = lines.join("\r\n");
     let mut fixed = all.clone();

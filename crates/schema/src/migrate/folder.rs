@@ -262,7 +262,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Returns the paths that `selection` includes, and notes the others as skipped.
+    /// Returns the paths that `selection` includes, and records the others as skipped.
     fn select(&mut self, dir: &Location, selection: &Selection) -> Result<Vec<String>, Error> {
         let is_left_out = |path: &str| selection.skip.iter().any(|it| entries::matches(it, path));
         let mut paths = Vec::new();
@@ -323,7 +323,7 @@ impl Folder {
         // A down file may belong to a migration in another language, so those come first.
         others.sort_by_key(|(_, kind)| *kind == Kind::Down);
         for (path, kind) in others {
-            // In `down/1_a.sql`, the directory leaves no doubt about the file.
+            // In `down/1_a.sql`, the directory proves that it is a down file.
             let is_numbered = path.split('/').next().and_then(Number::of).is_some();
             let number = Number::of(&path).filter(|it| is_numbered && taken.insert(it.outer()));
             if number.is_none() {

@@ -1,6 +1,6 @@
 //! The table `quire_migrations`, described in docs/format.md, and its comparison with a folder.
 //!
-//! *Invariant*: a row stands for one file: that with its name, or else one with its number and text.
+//! *Invariant*: a row stands for one file: that with its name, or else its number and text.
 
 use std::collections::BTreeMap;
 
@@ -205,7 +205,7 @@ impl Comparison {
                 is_free && file.number == row.number && row.has_text_of(folder, file)
             };
             match folder.files.iter().zip(&rows).position(is_renamed) {
-                Some(place) => rows[place] = Some(row),
+                Some(index) => rows[index] = Some(row),
                 // Neither a repeatable file nor one in another language makes our databases differ.
                 None if row.number.is_none() || row.digest.is_empty() => {}
                 None => missing.push(row),
@@ -215,10 +215,10 @@ impl Comparison {
         let last_applied = rows[..folder.files.len()].iter().rposition(Option::is_some);
         // A file that is last by its plain number is in order for most tools, whatever its date.
         let highest = rows.iter().flatten().filter_map(|row| row.number.clone()).max();
-        let is_late = |place, file: &File| Some(place) < last_applied && file.number <= highest;
-        let entry = |(place, (file, row)): (usize, (&File, Option<Applied>))| Entry {
+        let is_late = |index, file: &File| Some(index) < last_applied && file.number <= highest;
+        let entry = |(index, (file, row)): (usize, (&File, Option<Applied>))| Entry {
             file: file.name.clone(),
-            state: state_of(folder, file, row.as_ref(), is_late(place, file)),
+            state: state_of(folder, file, row.as_ref(), is_late(index, file)),
             applied_at: row.map(|row| row.at),
         };
         let missing_entry = |row: Applied| Entry {
@@ -243,10 +243,10 @@ impl Comparison {
         let mut entries = self.files;
         for entry in self.missing {
             let number = Number::of(&entry.file);
-            let place = entries.partition_point(|other| {
+            let index = entries.partition_point(|other| {
                 !is_repeatable(&other.file) && Number::of(&other.file) <= number
             });
-            entries.insert(place, entry);
+            entries.insert(index, entry);
         }
         entries
     }

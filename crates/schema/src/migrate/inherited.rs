@@ -1,5 +1,5 @@
-//! The table `quire_inherited`, described in docs/format.md: the versions that the history of another
-//! tool held when Quire first saw it.
+//! The table `quire_inherited`, described in docs/format.md: the versions that the history of
+//! another tool held when Quire first saw it.
 //!
 //! A project that has merged its old files uses their numbers again. So a number in such a history
 //! stands for a pending file only if the history has gained it since.
@@ -49,11 +49,12 @@ impl Inherited {
         Ok(inherited)
     }
 
-    /// Returns the positions of the files that `history` has gained. `places` has that of each row.
+    /// Returns the positions of the files that `history` has gained. `indexes` gives each row's
+    /// file.
     pub(super) fn compare(
         &mut self,
         history: &History,
-        places: &[Option<usize>],
+        indexes: &[Option<usize>],
         files: &Files<'_>,
     ) -> Vec<usize> {
         let versions = history.rows.iter().map(|row| row.version.clone());
@@ -64,19 +65,19 @@ impl Inherited {
         let is_gained = |row: &Row| match stored {
             Some(stored) => !stored.contains(&row.version),
             // A history that goes beyond our files is that of files which were merged.
-            None => places.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
+            None => indexes.last() != Some(&None) && row.applied_at.is_none_or(|at| at >= since),
         };
         let highest = stored.into_iter().flatten().filter_map(|it| Number::of(it)).max();
 
         let mut gained = Vec::new();
-        for (row, place) in history.rows.iter().zip(places).filter(|(row, _)| is_gained(row)) {
+        for (row, index) in history.rows.iter().zip(indexes).filter(|(row, _)| is_gained(row)) {
             match row.outcome {
-                Outcome::Applied => gained.extend(*place),
+                Outcome::Applied => gained.extend(*index),
                 // The one row of such a history stands for all lower numbers.
                 Outcome::AppliedUpTo | Outcome::Failed if history.rows.len() == 1 => {
                     let last = Number::of(&row.version);
-                    gained.extend((0..files.texts.len()).filter(|place| {
-                        let number = Number::of(files.versions.path(*place));
+                    gained.extend((0..files.texts.len()).filter(|index| {
+                        let number = Number::of(files.versions.path(*index));
                         highest < number && number <= last
                     }));
                 }

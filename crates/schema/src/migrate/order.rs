@@ -1,7 +1,7 @@
 //! Puts the files of a folder in order: by number, dates as dates, and as drizzle's journal says.
 //!
-//! *Invariant*: only files that have a date, or only files of the journal, change places with each
-//! other. Any other file keeps the place that its number gives it.
+//! *Invariant*: only files that have a date, or only files of the journal, swap positions with each
+//! other. Any other file keeps the position that its number gives it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,7 @@ const JOURNAL: &str = "meta/_journal.json";
 /// Words of a name that may be the down file of another file with its number.
 const UNDOING: &str = "down downgrade revert rollback unapply undo uninstall";
 
-/// Words in which a name may differ from that of its down file, or of its form for another database.
+/// Words in which a name may differ from its down file, or from its form for another database.
 const VARYING: &str = "add create drop remove mysql postgres postgresql sqlite sqlite3";
 
 /// drizzle's list of the files. It is empty for the folder of another tool.
@@ -113,20 +113,20 @@ pub(super) fn lacking(folder: &Folder, selection: &Selection) -> Vec<String> {
 /// Refuses a pending file that may be no migration of its own, but belongs to one with its number.
 pub(super) fn check_shared_numbers(folder: &Folder, pending: &[&File]) -> Result<(), Error> {
     for file in pending {
-        let Some(doubt) = doubt_of_number(folder, file) else { continue };
+        let Some(ambiguity) = number_clash(folder, file) else { continue };
         // The advice covers each file that would be refused next for this number.
         let names: Vec<&str> = pending
             .iter()
-            .filter(|other| other.number == file.number && doubt_of_number(folder, other).is_some())
+            .filter(|other| other.number == file.number && number_clash(folder, other).is_some())
             .map(|other| other.name.as_str())
             .collect();
         let advice = as_written::advice_for_all(&names);
-        return Err(Error::other(format!("{doubt}: leave that one out with --skip; {advice}")));
+        return Err(Error::other(format!("{ambiguity}: leave that one out with --skip; {advice}")));
     }
     Ok(())
 }
 
-fn doubt_of_number(folder: &Folder, file: &File) -> Option<String> {
+fn number_clash(folder: &Folder, file: &File) -> Option<String> {
     let is_of_prisma = folder.is_prisma && file.name.ends_with("/migration.sql");
     if file.number.is_none() || is_of_prisma || folder.journal.position(&file.name).is_some() {
         return None;
@@ -138,7 +138,7 @@ fn doubt_of_number(folder: &Folder, file: &File) -> Option<String> {
     };
     let others = folder.files.iter().filter(|other| other.number == file.number);
     for other in others.filter(|other| other.name != file.name) {
-        let doubt = if folder.journal.position(&other.name).is_some() {
+        let ambiguity = if folder.journal.position(&other.name).is_some() {
             "may be left over from a merge, because drizzle's journal lacks it"
         } else if words(file).iter().any(|word| is_listed(word, UNDOING)) {
             "may be its down file"
@@ -148,7 +148,7 @@ fn doubt_of_number(folder: &Folder, file: &File) -> Option<String> {
             continue;
         };
         return Some(format!(
-            "{} has the same number as {}, and {doubt}",
+            "{} has the same number as {}, and {ambiguity}",
             file.name.escape_debug(),
             other.name.escape_debug()
         ));
@@ -156,20 +156,20 @@ fn doubt_of_number(folder: &Folder, file: &File) -> Option<String> {
     None
 }
 
-/// Sorts the files that have a key, within the places that they have. Returns true if one moved.
+/// Sorts the files that have a key, within the positions that they have. Returns true if one moved.
 fn sort_some<K: Ord>(files: &mut Vec<File>, key: impl Fn(&File) -> Option<K>) -> bool {
-    let keyed = files.iter().enumerate().filter_map(|(place, file)| Some((key(file)?, place)));
+    let keyed = files.iter().enumerate().filter_map(|(index, file)| Some((key(file)?, index)));
     let mut keyed: Vec<(K, usize)> = keyed.collect();
-    let places: Vec<usize> = keyed.iter().map(|(_, place)| *place).collect();
+    let indexes: Vec<usize> = keyed.iter().map(|(_, index)| *index).collect();
     keyed.sort();
 
     let mut targets: Vec<usize> = (0..files.len()).collect();
-    for ((_, old), new) in keyed.into_iter().zip(places) {
+    for ((_, old), new) in keyed.into_iter().zip(indexes) {
         targets[old] = new;
     }
     let has_moved = !targets.is_sorted();
 
-    let placed: BTreeMap<usize, File> = targets.into_iter().zip(files.drain(..)).collect();
-    files.extend(placed.into_values());
+    let sorted: BTreeMap<usize, File> = targets.into_iter().zip(files.drain(..)).collect();
+    files.extend(sorted.into_values());
     has_moved
 }

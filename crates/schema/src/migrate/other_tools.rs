@@ -23,7 +23,7 @@ pub(super) enum Outcome {
     Failed,
     /// A repeatable file of Flyway is applied. The version is its name.
     Repeated,
-    /// `flyway repair` has struck the version out, because its file was missing. That undoes no SQL.
+    /// `flyway repair` has deleted the version, because its file was missing. That undoes no SQL.
     Forgotten,
 }
 

@@ -43,6 +43,7 @@ impl<'a> Plan<'a> {
         let has_content = !is_first_run || others.takeover.has_content();
         let baseline = run.baseline.filter(|_| has_content);
 
+        // A file in another language is checked below, because the baseline may cover it.
         let is_settled = |entry: &&history::Entry| !matches!(entry.state, State::NotSql);
         for entry in comparison.missing.iter().chain(comparison.files.iter().filter(is_settled)) {
             entry.check(folder)?;
@@ -58,14 +59,14 @@ impl<'a> Plan<'a> {
 
         let mut judged = Vec::new();
         let mut pending = Vec::new();
-        for (place, (file, entry)) in folder.all().zip(&comparison.files).enumerate() {
+        for (index, (file, entry)) in folder.all().zip(&comparison.files).enumerate() {
             let is_baseline = match (&file.number, &file.text) {
                 (None, Some(text)) => {
                     let is_taken_over = baseline.is_some() && entry.applied_at.is_none();
                     let is_repeated = |text: &str| others.takeover.is_repeated(&file.name, text);
                     is_taken_over && (is_repeated(&folder.fill(file, text)) || is_repeated(text))
                 }
-                _ => Some(place) <= baseline && others.pending.binary_search(&place).is_ok(),
+                _ => Some(index) <= baseline && others.pending.binary_search(&index).is_ok(),
             };
             if !is_baseline {
                 entry.check(folder)?;
@@ -81,11 +82,12 @@ impl<'a> Plan<'a> {
             }
             pending.push(Pending { file, is_baseline });
         }
+
         order::check_shared_numbers(folder, &judged)?;
-        let is_done = |place: &usize| {
-            comparison.files[*place].applied_at.is_some() || Some(*place) <= baseline
+        let is_done = |index: &usize| {
+            comparison.files[*index].applied_at.is_some() || Some(*index) <= baseline
         };
-        let done = (0..folder.files.len()).rfind(is_done).map(|place| &folder.files[place]);
+        let done = (0..folder.files.len()).rfind(is_done).map(|index| &folder.files[index]);
         departures::check(folder, &judged, done, others.takeover.has_history())?;
 
         let lacks_history = is_first_run && has_content && baseline.is_none();
@@ -100,6 +102,7 @@ impl<'a> Plan<'a> {
                 check_untracked(tx, &pending).await?;
             }
         }
+
         others.takeover.remember(tx, run.ignores_history).await?;
         warnings.extend(warn_of_order(&pending).filter(|_| folder.is_reordered));
         warnings.extend(warn_of_directories(&pending));
@@ -140,7 +143,7 @@ impl<'a> Others<'a> {
         let files = Files { versions: folder.versions(), texts, journal: &folder.journal };
         let since = history::first_run(tx).await?;
         let takeover = Takeover::read(tx, &files, "quire_migrations", since).await?;
-        let is_pending = |place: &usize| comparison.files[*place].applied_at.is_none();
+        let is_pending = |index: &usize| comparison.files[*index].applied_at.is_none();
         let pending = (0..folder.files.len()).filter(is_pending).collect();
         Ok(Others { folder, files, takeover, pending })
     }
@@ -149,15 +152,15 @@ impl<'a> Others<'a> {
     /// a lower or a used number, unless the other tool has applied that very file.
     fn leave_out_latecomers(&mut self, comparison: &Comparison) {
         let files = &self.folder.files;
-        self.pending.retain(|&place| {
+        self.pending.retain(|&index| {
             let is_number_used = files.iter().zip(&comparison.files).any(|(other, entry)| {
-                entry.applied_at.is_some() && other.number == files[place].number
+                entry.applied_at.is_some() && other.number == files[index].number
             });
             if is_number_used {
-                return self.takeover.identifies(place);
+                return self.takeover.identifies(index);
             }
-            comparison.files[place].state != State::OutOfOrder
-                || self.takeover.listed.contains(&place)
+            comparison.files[index].state != State::OutOfOrder
+                || self.takeover.listed.contains(&index)
         });
     }
 
@@ -171,13 +174,13 @@ impl<'a> Others<'a> {
 
         let by_number = self.files.versions.up_to(baseline);
         let is_disputed =
-            |place: &&usize| (**place <= baseline) != by_number.binary_search(place).is_ok();
-        let Some(place) = self.pending.iter().find(is_disputed) else { return Ok(()) };
+            |index: &&usize| (**index <= baseline) != by_number.binary_search(index).is_ok();
+        let Some(index) = self.pending.iter().find(is_disputed) else { return Ok(()) };
         Err(Error::other(format!(
             "whether the baseline covers {} depends on the order of the files: if they were \
              applied by their plain numbers, as by most tools and by Quire 0.15, pass \
              --numeric-order; if they were applied by their dates, add --ignore-history",
-            self.files.versions.path(*place).escape_debug()
+            self.files.versions.path(*index).escape_debug()
         )))
     }
 
@@ -188,10 +191,10 @@ impl<'a> Others<'a> {
         is_first_run: bool,
     ) -> Result<Option<String>, Error> {
         let advice = Advice {
-            baseline: &|place| format!("--baseline {}", self.files.versions.baseline(place)),
+            baseline: &|index| format!("--baseline {}", self.files.versions.baseline(index)),
             ignore_history: "add --ignore-history",
         };
-        let is_as_written = |place: &usize| self.folder.files[*place].is_as_written;
+        let is_as_written = |index: &usize| self.folder.files[*index].is_as_written;
         let as_written = self.pending.iter().copied().filter(is_as_written).collect();
         let start = Start { pending: self.pending.clone(), is_first_run, baseline, as_written };
         let judged = self.takeover.judge(&self.files, &start, &advice);

@@ -77,8 +77,8 @@ impl Proof {
         self == Proof::Liquibase && text.lines().filter_map(changeset).any(|name| !has_run(&name))
     }
 
-    /// True when the file has changed since Prisma or drizzle applied it. Both let a project do that,
-    /// so it is still the same migration.
+    /// True when the file has changed since Prisma or drizzle applied it. Both let a project do
+    /// that, so it is still the same migration.
     pub(super) fn shows_edit(self, row: &Row, text: &str) -> bool {
         // Early releases of Prisma left out some zeros of the checksum.
         let is_sha256 = row.checksum.len() == 64;

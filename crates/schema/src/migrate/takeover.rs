@@ -27,7 +27,7 @@ pub(crate) struct Files<'a> {
     pub(crate) journal: &'a Journal,
 }
 
-/// The words with which the caller's user goes on.
+/// The advice in an error, which differs between the gate and `quire migrate`.
 pub(crate) struct Advice<'a> {
     /// Returns the option that makes the file at this position the baseline.
     pub(crate) baseline: &'a (dyn Fn(usize) -> String + Sync),
@@ -97,22 +97,22 @@ impl Takeover {
     }
 
     fn add(&mut self, history: &History, files: &Files<'_>) {
-        let places = files.places(history);
+        let indexes = files.indexes(history);
         // Such a table is a history only if it names one of the files.
-        if history.key == Key::Guess && places.iter().all(Option::is_none) {
+        if history.key == Key::Guess && indexes.iter().all(Option::is_none) {
             return;
         }
         self.tables.push(history.table.clone());
         // Any other history has names or checksums, which tell its files from ours.
         if history.key == Key::Version && history.proof == Proof::Nothing {
-            self.gained.extend(self.inherited.compare(history, &places, files));
+            self.gained.extend(self.inherited.compare(history, &indexes, files));
         }
         if !history.rows.is_empty() {
             let table = history.table.escape_debug();
             self.sources.push(format!("{} (table {table})", history.tool));
         }
 
-        self.twins.extend(files.twins(history, &places));
+        self.twins.extend(files.twins(history, &indexes));
         let is_earlier =
             history.key == Key::Version && history.rows.iter().all(|row| files.follow(row));
         self.may_have_files |= !history.rows.is_empty() && !is_earlier || !self.twins.is_empty();
@@ -120,11 +120,11 @@ impl Takeover {
         let mut applied = BTreeSet::new();
         // An unknown version before a known one is no trouble: projects remove their oldest files.
         let mut unknown = None;
-        for (row, place) in history.rows.iter().zip(places) {
-            match (row.outcome, place) {
-                (Outcome::Failed, _) => self.failed = Some((row.version.clone(), place)),
+        for (row, index) in history.rows.iter().zip(indexes) {
+            match (row.outcome, index) {
+                (Outcome::Failed, _) => self.failed = Some((row.version.clone(), index)),
                 (_, Some(at)) if history.proof.lacks_part(row, files.texts[at].unwrap_or("")) => {
-                    self.failed = Some((row.version.clone(), place));
+                    self.failed = Some((row.version.clone(), index));
                     self.identified.insert(at);
                     self.listed.insert(at);
                 }
@@ -134,40 +134,41 @@ impl Takeover {
                 }
                 // Flyway's own baseline, for one, need not be the version of a file.
                 (Outcome::AppliedUpTo, None) => match files.versions.below(&row.version) {
-                    Some(places) => applied.extend(places),
+                    Some(indexes) => applied.extend(indexes),
                     None => unknown = Some(row.version.clone()),
                 },
                 (Outcome::Applied, None) => unknown = Some(row.version.clone()),
-                (outcome, Some(place)) => {
-                    applied.insert(place);
+                (outcome, Some(index)) => {
+                    applied.insert(index);
                     if outcome == Outcome::AppliedUpTo {
-                        applied.extend(files.versions.up_to(place));
+                        applied.extend(files.versions.up_to(index));
                     }
                     unknown = None;
 
-                    let text = files.texts[place].filter(|_| outcome == Outcome::Applied);
+                    let text = files.texts[index].filter(|_| outcome == Outcome::Applied);
                     let Some(text) = text else { continue };
-                    let path = files.versions.path(place);
+                    let path = files.versions.path(index);
                     if history.proof.refutes(row, path, text) {
-                        self.different.insert(place);
+                        self.different.insert(index);
                         continue;
                     }
-                    self.listed.insert(place);
+                    self.listed.insert(index);
                     if history.proof.identifies(row, path, text) {
-                        self.identified.insert(place);
+                        self.identified.insert(index);
                     }
                     if history.proof.shows_edit(row, text) {
-                        self.edited.insert(place);
+                        self.edited.insert(index);
                     }
                 }
             }
         }
+
         self.unknown = self.unknown.take().or(unknown).or_else(|| files.lacking_zero(history));
         if history.key == Key::Drizzle {
             // drizzle never applies a file outside its journal, so such a file is no hole.
             let earlier = 0..applied.last().copied().unwrap_or(0);
             applied
-                .extend(earlier.filter(|place| files.journal.omits(files.versions.path(*place))));
+                .extend(earlier.filter(|index| files.journal.omits(files.versions.path(*index))));
         }
         self.applied.extend(&applied);
         if !applied.is_empty() || history.rows.is_empty() {
@@ -198,7 +199,7 @@ impl Takeover {
     /// Says for each table with which file it ends.
     pub(super) fn show_ends(&self, files: &Files<'_>) -> String {
         let show = |(table, applied): &(String, BTreeSet<usize>)| {
-            let last = applied.last().map_or("no file", |place| files.versions.path(*place));
+            let last = applied.last().map_or("no file", |index| files.versions.path(*index));
             format!("{} ends with {}", table.escape_debug(), last.escape_debug())
         };
         Vec::from_iter(self.applied_by_table.iter().map(show)).join(", and ")
@@ -211,8 +212,8 @@ impl Takeover {
 
     /// Returns the position of the last file that is applied, or that precedes a failed one.
     pub(super) fn last_certain(&self) -> Option<usize> {
-        let failed = self.failed.as_ref().and_then(|(_, place)| *place);
-        self.last_applied().max(failed.and_then(|place| place.checked_sub(1)))
+        let failed = self.failed.as_ref().and_then(|(_, index)| *index);
+        self.last_applied().max(failed.and_then(|index| index.checked_sub(1)))
     }
 
     /// False when the history ends with a version that no file has.
@@ -220,32 +221,32 @@ impl Takeover {
         self.unknown.is_none()
     }
 
-    fn is_applied(&self, place: usize) -> bool {
-        self.applied.contains(&place)
+    fn is_applied(&self, index: usize) -> bool {
+        self.applied.contains(&index)
     }
 
     /// True when another tool has applied something else under the number of this file.
-    pub(super) fn differs(&self, place: usize) -> bool {
-        self.different.contains(&place)
+    pub(super) fn differs(&self, index: usize) -> bool {
+        self.different.contains(&index)
     }
 
     /// True when another tool has applied this file, as far as its history can tell.
-    pub(crate) fn has_same(&self, place: usize) -> bool {
-        self.is_applied(place) && !self.differs(place)
+    pub(crate) fn has_same(&self, index: usize) -> bool {
+        self.is_applied(index) && !self.differs(index)
     }
 
     /// True when a history has the name or the checksum of this file, and not only its number.
-    pub(super) fn identifies(&self, place: usize) -> bool {
-        self.identified.contains(&place)
+    pub(super) fn identifies(&self, index: usize) -> bool {
+        self.identified.contains(&index)
     }
 
-    pub(super) fn has_failed(&self, place: usize) -> bool {
-        self.failed.as_ref().is_some_and(|(_, failed)| *failed == Some(place))
+    pub(super) fn has_failed(&self, index: usize) -> bool {
+        self.failed.as_ref().is_some_and(|(_, failed)| *failed == Some(index))
     }
 
     /// True for the files before a dirty version, where the history is only that one row.
-    pub(super) fn precedes_failed(&self, place: usize) -> bool {
-        self.applied.is_empty() && Some(place) <= self.last_certain()
+    pub(super) fn precedes_failed(&self, index: usize) -> bool {
+        self.applied.is_empty() && Some(index) <= self.last_certain()
     }
 
     /// True when Flyway has applied the repeatable file `name` with this text.
@@ -255,8 +256,8 @@ impl Takeover {
 
     /// Names the first file from the position `first` on that seems pending, but may have run.
     pub(super) fn show_twin(&self, files: &Files<'_>, first: usize) -> Option<String> {
-        let (place, version) = self.twins.range(first..).find(|it| !self.is_applied(*it.0))?;
-        let name = files.versions.path(*place).escape_debug();
+        let (index, version) = self.twins.range(first..).find(|it| !self.is_applied(*it.0))?;
+        let name = files.versions.path(*index).escape_debug();
         Some(format!("the SQL of {name} has already run as version {version:?}"))
     }
 
@@ -267,10 +268,10 @@ impl Takeover {
     /// Says which baseline the history implies, or why it implies none. The files before the
     /// position `first` are in our own history.
     pub(super) fn explain(&self, files: &Files<'_>, first: usize, advice: &Advice<'_>) -> String {
-        let name = |place: usize| files.versions.path(place).escape_debug();
+        let name = |index: usize| files.versions.path(index).escape_debug();
         let baseline = advice.baseline;
         let last = self.last_applied();
-        let hole = (first..last.unwrap_or(0)).find(|place| !self.is_applied(*place));
+        let hole = (first..last.unwrap_or(0)).find(|index| !self.is_applied(*index));
 
         let different = self.different.range(first..).next();
         let twin = self.show_twin(files, first);
@@ -281,22 +282,22 @@ impl Takeover {
                  which table belongs to your files, and give its last version as the baseline",
                 self.show_ends(files)
             ),
-            (.., Some(place)) => format!(
+            (.., Some(index)) => format!(
                 "which implies no baseline, because it has another name or checksum than {}: use \
                  the files that the tool has applied, or find out which of yours the database \
                  contains, and give the last as the baseline",
-                name(*place)
+                name(*index)
             ),
-            (Some((_, Some(place))), ..) => {
-                let undone = match place.checked_sub(1) {
+            (Some((_, Some(index))), ..) => {
+                let undone = match index.checked_sub(1) {
                     Some(before) => format!("pass {}", baseline(before)),
                     None => "run all files".to_owned(),
                 };
                 format!(
                     "which implies no baseline, because {} has failed or is dirty: complete it by \
                      hand and pass {}, or undo it and {undone}",
-                    name(*place),
-                    baseline(*place),
+                    name(*index),
+                    baseline(*index),
                 )
             }
             (Some((version, None)), ..) => format!(
@@ -346,33 +347,33 @@ impl Files<'_> {
     }
 
     /// Returns the position of the file of each row.
-    fn places(&self, history: &History) -> Vec<Option<usize>> {
+    fn indexes(&self, history: &History) -> Vec<Option<usize>> {
         let rows = history.rows.iter();
         match history.key {
             Key::Version if history.proof == Proof::Prisma => {
                 let by_hash = self.hashes();
-                rows.map(|row| self.prisma_place(row, &by_hash)).collect()
+                rows.map(|row| self.prisma_index(row, &by_hash)).collect()
             }
             Key::Version => rows.map(|row| self.versions.find(&row.version)).collect(),
             Key::Guess => rows.map(|row| self.versions.find_path(&row.version)).collect(),
             Key::Drizzle => {
                 let mut by_hash = self.hashes();
-                rows.map(|row| self.drizzle_place(row, &mut by_hash)).collect()
+                rows.map(|row| self.drizzle_index(row, &mut by_hash)).collect()
             }
         }
     }
 
     /// Returns the files with the checksum of a row that has lost its file, and that row's version.
-    fn twins(&self, history: &History, places: &[Option<usize>]) -> Vec<(usize, String)> {
+    fn twins(&self, history: &History, indexes: &[Option<usize>]) -> Vec<(usize, String)> {
         let mut lost = BTreeMap::new();
-        for (row, place) in history.rows.iter().zip(places) {
-            if let (Outcome::Forgotten, _) | (Outcome::Applied, None) = (row.outcome, place) {
+        for (row, index) in history.rows.iter().zip(indexes) {
+            if let (Outcome::Forgotten, _) | (Outcome::Applied, None) = (row.outcome, index) {
                 lost.insert(&row.checksum, &row.version);
             }
         }
-        let twin = |(place, text): (usize, &Option<&str>)| {
+        let twin = |(index, text): (usize, &Option<&str>)| {
             let version = *lost.get(&history.proof.checksum((*text)?)?)?;
-            Some((place, version.clone()))
+            Some((index, version.clone()))
         };
         self.texts.iter().enumerate().filter_map(twin).collect()
     }
@@ -389,22 +390,22 @@ impl Files<'_> {
     /// Returns the positions of the files for each SHA-256 of a text, the last position first.
     fn hashes(&self) -> BTreeMap<String, Vec<usize>> {
         let mut by_hash: BTreeMap<String, Vec<usize>> = BTreeMap::new();
-        for (place, text) in self.texts.iter().enumerate().rev() {
+        for (index, text) in self.texts.iter().enumerate().rev() {
             let Some(text) = text else { continue };
-            by_hash.entry(hex::encode(Sha256::digest(text.as_bytes()))).or_default().push(place);
+            by_hash.entry(hex::encode(Sha256::digest(text.as_bytes()))).or_default().push(index);
         }
         by_hash
     }
 
     /// A merge may give an applied migration a later time. It keeps its words and its checksum.
-    fn prisma_place(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
-        let has_words = |place: &usize| !Proof::Name.refutes(row, self.versions.path(*place), "");
+    fn prisma_index(&self, row: &Row, by_hash: &BTreeMap<String, Vec<usize>>) -> Option<usize> {
+        let has_words = |index: &usize| !Proof::Name.refutes(row, self.versions.path(*index), "");
         let renumbered = || by_hash.get(&row.checksum)?.iter().copied().rfind(has_words);
         self.versions.find(&row.version).or_else(renumbered)
     }
 
     /// The journal comes first, because drizzle lets a project edit an applied file.
-    fn drizzle_place(
+    fn drizzle_index(
         &self,
         row: &Row,
         by_hash: &mut BTreeMap<String, Vec<usize>>,

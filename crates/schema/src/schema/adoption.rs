@@ -75,7 +75,7 @@ impl Schema {
         let baseline = covered.max();
 
         let advice = Advice {
-            baseline: &|place: usize| format!("--schema-baseline {}", place + 1),
+            baseline: &|index: usize| format!("--schema-baseline {}", index + 1),
             ignore_history: &format!("put an empty file named {IGNORE_HISTORY} beside the updates"),
         };
         let as_written = pending.iter().copied().filter(|at| updates[*at].is_as_written).collect();

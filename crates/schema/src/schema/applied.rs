@@ -1,9 +1,9 @@
 //! The updates that a database has, and which builds can live with them.
 //!
 //! An author may call an update *compatible*: builds that lack it still work. The transaction that
-//! applies such an update stores a *mark* beside its digest. A build *fits* a database if each
-//! applied update that it lacks is marked. The digests that both have must agree too, which
-//! [`book::check_digests`] checks.
+//! applies such an update stores a *compatibility mark* beside its digest. A build *fits* a
+//! database if each applied update that it lacks is marked. The digests that both have must agree
+//! too, which [`book::check_digests`] checks.
 //!
 //! *Invariant*: a mark is stored together with its update, or never.
 
@@ -15,7 +15,7 @@ use crate::database::query::{has_table, rows};
 use crate::error::Error;
 use quire_client::params;
 
-/// Follows the module's name in the row of a mark, in `quire_schema_digests`.
+/// Follows the module's name in the row of a compatibility mark, in `quire_schema_digests`.
 pub(super) const MARK: &str = ":compatible";
 
 /// Number of updates in each module.

@@ -127,8 +127,8 @@ fn exact_digest(text: &str) -> String {
     digest::of(text.trim_end().replace("\r\n", "\n").as_bytes())
 }
 
-/// Returns the marks of the compatible updates that a database with `applied` lacks. A function has
-/// an empty digest.
+/// Returns the compatibility marks for the updates that a database with `applied` lacks. A function
+/// has an empty digest.
 pub(super) fn new_marks(applied: &Applied, modules: &[Module]) -> Vec<DigestRow> {
     let mut marks = Vec::new();
     for module in modules {

@@ -17,8 +17,8 @@ use quire_client::params;
 impl Schema {
     /// Returns the flattened schema of a database that has all updates. The text has tables,
     /// indices, views and triggers, each sorted by name. It sets `user_version` and
-    /// `application_id`, unless they are 0. A last statement records the number of updates. The text
-    /// has no other rows.
+    /// `application_id`, unless they are 0. A last statement records the number of updates. The
+    /// text has no other rows.
     ///
     /// # Errors
     ///

@@ -107,8 +107,8 @@ impl Module {
     /// and files that do not end in `.sql`. Logs a warning for each of the [`stray_files`]. If one
     /// is SQL with the next number, the gate fails.
     ///
-    /// A folder of Diesel or Prisma has a directory for each update. It is read as by `quire migrate`,
-    /// and an update has a name such as `2026-11-02-101500_ledger/up.sql`.
+    /// A folder of Diesel or Prisma has a directory for each update. It is read as by
+    /// `quire migrate`, and an update has a name such as `2026-11-02-101500_ledger/up.sql`.
     ///
     /// Four optional files stand for calls: `compatible` for [`Module::with_compatible`],
     /// `down-sections` for [`Module::with_down_section`], `run-as-written` for

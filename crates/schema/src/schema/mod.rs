@@ -296,8 +296,8 @@ impl Schema {
                     end(tx, Err(error)).await?
                 }
             };
-            // The transaction has stored a hash of the patch file. So the file does not run again, even
-            // if a crash prevents this removal.
+            // The transaction has stored a hash of the patch file. So the file does not run again,
+            // even if a crash prevents this removal.
             if let Some(patch) = patch {
                 patch.remove();
             }
@@ -316,6 +316,8 @@ impl Schema {
             allow_long_change(tx).await?;
             patch.run(tx, self.hook.as_ref()).await?;
         }
+
+        // Nothing is updated until the stored digests agree, and the caller's check has passed.
         book::ensure_tables(tx).await?;
         let initial = book::current(tx).await?;
         let digests = book::check_digests(tx, &self.modules).await?;
@@ -323,6 +325,7 @@ impl Schema {
         if let Some(check) = &self.check {
             check(initial, tx).await?;
         }
+
         let applied = self.applied(tx).await?;
         let lacks_updates = !applied.contains(&self.versions());
         if lacks_updates {
@@ -333,6 +336,7 @@ impl Schema {
         if lacks_updates && tables::has_application(tx).await? {
             baseline = self.adopt(tx, initial).await?;
         }
+
         let has_tables = !matches!(baseline, Baseline::Unused);
         let has_baseline = has_tables && self.modules.iter().any(|module| module.baseline > 0);
         let mut current = initial;
@@ -350,6 +354,7 @@ impl Schema {
                 book::insert(tx, current).await?;
             }
         }
+
         let usable = applied.usable_by(&self.versions()).into_values().fold(0, u64::saturating_add);
         if current > usable {
             return Err(Error::MoreRecent { current, expected: self.len() });
@@ -365,6 +370,7 @@ impl Schema {
             }
             updated => updated?,
         }
+
         book::insert_digests(tx, book::new_marks(&applied, &self.modules)).await?;
         book::insert_digests(tx, digests).await?;
         if let Some(finish) = &self.finish {

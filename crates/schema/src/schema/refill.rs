@@ -65,8 +65,8 @@ impl Refill {
     }
 }
 
-/// A child table whose rows a rebuild has kept, and into which the file inserts afterwards. The file
-/// may have saved those rows in a way that its text does not show.
+/// A child table whose rows a rebuild has kept, and into which the file inserts afterwards. The
+/// file may have saved those rows in a way that its text does not show.
 pub(super) struct Spared {
     pub(super) child: String,
     /// Number of the last statement that inserts into it.

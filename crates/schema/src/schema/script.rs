@@ -1,8 +1,8 @@
 //! Runs the statements of one update, patch file or flattened schema. An error names the file, the
 //! statement and the line.
 //!
-//! A part that would skip SQL, or run a down section, is an [objection](objections). A part that has
-//! no effect and harms nothing is a *doubt*: an error only for a strict schema.
+//! A part that would skip SQL, or run a down section, is an [objection](objections). A part that
+//! has no effect and harms nothing gets a warning. It is an error only for a strict schema.
 //!
 //! *Invariant*: no statement begins or ends a transaction. Each statement takes effect, fails, or
 //! is named in the log.
@@ -174,7 +174,7 @@ impl<'a> Script<'a> {
         restored.within(self.file)?;
         let mismatch = self.keys.check(self.tx).await.within(self.file)?;
         match mismatch {
-            Some(mismatch) => self.doubt(&mismatch).within(self.file),
+            Some(mismatch) => self.report_no_effect(&mismatch).within(self.file),
             None => Ok(()),
         }
     }
@@ -188,7 +188,7 @@ impl<'a> Script<'a> {
         Ok(())
     }
 
-    fn doubt(&mut self, text: &str) -> Result<(), DatabaseError> {
+    fn report_no_effect(&mut self, text: &str) -> Result<(), DatabaseError> {
         if self.is_strict {
             return self.object(text.to_owned());
         }
@@ -212,7 +212,7 @@ impl<'a> Script<'a> {
             let unused = "PRAGMA foreign_keys = OFF ends with this file: put it into the file \
                           that needs it";
             let cure = if self.is_migration { ", or pass --no-foreign-keys" } else { "" };
-            self.doubt(&format!("{unused}{cure}")).within(self.file)?;
+            self.report_no_effect(&format!("{unused}{cure}")).within(self.file)?;
         }
         self.check_text(text).within(self.file)?;
 
@@ -265,6 +265,8 @@ impl<'a> Script<'a> {
             return Err(DatabaseError::refused(text));
         }
         let nulls = self.check_parameters(text)?;
+
+        // A rebuild drops its table with foreign keys off, so that no child row is deleted.
         if let Some(table) = rebuilds.dropped_by(number).filter(|_| !self.keys.wants_off()) {
             let children = foreign_keys::children(self.tx, Some(table)).await?;
             let is_refilled = children.iter().any(|child| rebuilds.may_refill(number, child));
@@ -282,6 +284,7 @@ impl<'a> Script<'a> {
                 foreign_keys::allow_actions(self.tx).await?;
             }
         }
+
         // Alembic records its version with INSERT ... RETURNING.
         if matches!(Verb::of(text), Verb::Insert | Verb::Update | Verb::Delete | Verb::With)
             && sql::words(text).any(|word| is_listed(word, "RETURNING"))
@@ -346,6 +349,7 @@ impl<'a> Script<'a> {
         if self.switch(text).await? {
             return Ok(0);
         }
+
         let name = pragma.name;
         if is_listed(name, "foreign_key_check") {
             return foreign_keys::run_check(self.tx, text).await.map(|()| 0);
@@ -366,17 +370,18 @@ impl<'a> Script<'a> {
                     self.warnings.push(cause.to_owned());
                     return Ok(0);
                 }
-                return self.doubt(cause).map(|()| 0);
+                return self.report_no_effect(cause).map(|()| 0);
             }
         }
         if pragma.is("secure_delete") {
             return self.tx.query(text, params).await.map(|_| 0);
         }
+
         let changed = self.tx.execute(text, params).await?;
         // A node refuses an unknown PRAGMA, but plain SQLite ignores it.
         let known = "SELECT count(*) FROM pragma_pragma_list WHERE name = lower(?)";
         match self.number(known, params![name]).await {
-            Ok(0) => self.doubt(&format!("SQLite has no PRAGMA {name}"))?,
+            Ok(0) => self.report_no_effect(&format!("SQLite has no PRAGMA {name}"))?,
             Err(error) if error.kind != DatabaseErrorKind::Refused => return Err(error),
             // An old SQLite does not have the list.
             _ => {}
@@ -384,7 +389,7 @@ impl<'a> Script<'a> {
         Ok(changed)
     }
 
-    /// Runs a statement that sets foreign keys, and returns true. Otherwise only notes a setting
+    /// Runs a statement that sets foreign keys, and returns true. Otherwise only records a setting
     /// that must be restored, and returns false.
     async fn switch(&mut self, text: &str) -> Result<bool, DatabaseError> {
         let Some(pragma) = Pragma::parse_exact(text) else { return Ok(false) };

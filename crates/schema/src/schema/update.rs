@@ -123,7 +123,7 @@ impl Update {
 
     /// True when the update has SQL that we skip or refuse as a down section.
     pub(crate) fn has_down_section(&self) -> bool {
-        self.sections().is_some_and(|sections| sections.has_down || sections.doubt.is_some())
+        self.sections().is_some_and(|sections| sections.has_down || sections.ambiguity.is_some())
     }
 
     pub(super) async fn run(&self, tx: &mut dyn Tx, is_strict: bool) -> Result<(), Error> {

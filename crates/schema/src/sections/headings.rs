@@ -13,7 +13,7 @@ const DOWN: &str = "down downs";
 /// Words that begin the down section of a file that has an up heading, but no `Down`.
 const OTHER_DOWN: &str = "downgrade rollback undo revert reverse backward backwards";
 
-/// Words that leave a doubt in a file without an up heading.
+/// Words that make a file without an up heading ambiguous.
 const STRAY_DOWN: &str = "down downs rollback undo revert";
 
 /// Comment outside of the statements.
@@ -144,12 +144,12 @@ impl<'a> Headings<'a> {
     }
 
     /// Returns a comment that is only `Up`, or a marker that does not begin its line.
-    pub(super) fn lone_up(&self) -> Option<usize> {
+    pub(super) fn bare_up(&self) -> Option<usize> {
         Some(self.above_sql(|heading| heading.says("up"))?.start)
     }
 
     /// Returns a comment between statements that is only a word such as `Down`.
-    pub(super) fn lone_down(&self) -> Option<usize> {
+    pub(super) fn bare_down(&self) -> Option<usize> {
         Some(self.above_sql(|heading| !heading.is_leading && heading.is(STRAY_DOWN))?.start)
     }
 

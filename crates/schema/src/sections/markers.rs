@@ -120,10 +120,10 @@ impl Marked {
     /// Returns an up heading in a marked down section, or an up marker in a plain one.
     pub(super) fn up_in_down_section(&self, text: &str) -> Option<usize> {
         let heading_in =
-            |down: &Range<usize>| Some(down.start + Headings::of(&text[down.clone()]).lone_up()?);
+            |down: &Range<usize>| Some(down.start + Headings::of(&text[down.clone()]).bare_up()?);
         let follows_down = |up: &usize| {
             let is_first_marker = self.down.first().is_none_or(|down| down.start > *up);
-            is_first_marker && Headings::of(&text[..*up]).lone_down().is_some()
+            is_first_marker && Headings::of(&text[..*up]).bare_down().is_some()
         };
         self.down.iter().find_map(heading_in).or(self.first_up.filter(follows_down))
     }
@@ -143,7 +143,7 @@ pub(super) fn find(text: &str) -> Marked {
     marked
 }
 
-/// Notes the markers in `rest`, the end of `text`, until a down section. Returns its position.
+/// Records the markers in `rest`, the end of `text`, until a down section. Returns its position.
 fn read_up_section(text: &str, rest: &str, marked: &mut Marked) -> Option<usize> {
     let mut is_in_statement = false;
     for token in lexer::with_comments(rest) {

@@ -6,7 +6,7 @@
 //! | file | content |
 //! |---|---|
 //! | `markers` | the comments of known tools, such as `-- +goose Down` |
-//! | `headings` | plain comments such as `-- Down`, and those that leave a doubt |
+//! | `headings` | plain comments such as `-- Down`, and those that are ambiguous |
 //! | `undoing` | whether the SQL after such a comment undoes the SQL before it |
 //! | `overrides` | the file `down-sections`, which settles a file without an edit |
 //!
@@ -39,7 +39,7 @@ pub(crate) enum DownSection {
 
 /// Reason to think that the down section is not where it was found, if it was found at all.
 #[derive(Clone, Debug)]
-pub(crate) struct Doubt {
+pub(crate) struct Ambiguity {
     /// The cause, and the way to settle it.
     pub(crate) text: String,
     /// False if the cause is a line of the file `down-sections`, which can be corrected.
@@ -49,11 +49,11 @@ pub(crate) struct Doubt {
 /// A file without its down section.
 #[derive(Clone, Debug)]
 pub(crate) struct Sections {
-    /// The SQL that runs. It includes the part that is in doubt.
+    /// The SQL that runs. It includes an ambiguous part.
     pub(crate) up: String,
     /// True when SQL was left out.
     pub(crate) has_down: bool,
-    pub(crate) doubt: Option<Doubt>,
+    pub(crate) ambiguity: Option<Ambiguity>,
 }
 
 impl Sections {
@@ -70,10 +70,10 @@ impl Sections {
         }
     }
 
-    /// Fails if there is a doubt. The user settles one by listing the file in `run-as-written`.
+    /// Fails if the sections are ambiguous. Listing the file in `run-as-written` settles that.
     pub(crate) fn check(&self, is_as_written: bool) -> Result<(), Error> {
-        match self.doubt.as_ref().filter(|doubt| !(is_as_written && doubt.is_in_file)) {
-            Some(doubt) => Err(DatabaseError::refused(&doubt.text).into()),
+        match self.ambiguity.as_ref().filter(|ambiguity| !(is_as_written && ambiguity.is_in_file)) {
+            Some(ambiguity) => Err(DatabaseError::refused(&ambiguity.text).into()),
             None => Ok(()),
         }
     }
@@ -96,35 +96,35 @@ impl Sections {
             return sections;
         };
         let text = format!("its down section cannot begin in line {line}: {cause}");
-        Sections { doubt: Some(Doubt { text, is_in_file: false }), ..sections }
+        Sections { ambiguity: Some(Ambiguity { text, is_in_file: false }), ..sections }
     }
 
     fn by_comments(name: &str, text: &str) -> Sections {
         let marked = markers::find(text);
         let headings = Headings::of(text);
         let mut sections = Sections::without(text, &marked.down);
-        let stray = |start| Doubt::of_stray(name, text, start);
+        let stray = |start| Ambiguity::of_stray(name, text, start);
 
         // In a file with a tool's markers, the tool decides. Other comments skip nothing.
         if let Some(up) = marked.up_in_down_section(text) {
-            sections.doubt = Some(Doubt::of_second_up(text, up));
+            sections.ambiguity = Some(Ambiguity::of_second_up(text, up));
         } else if marked.has_sections() {
-            let start = marked.misspelled.or_else(|| headings.lone_down());
-            sections.doubt = start.filter(|_| marked.down.is_empty()).map(stray);
+            let start = marked.misspelled.or_else(|| headings.bare_down());
+            sections.ambiguity = start.filter(|_| marked.down.is_empty()).map(stray);
         } else if let Some(down) = headings.down() {
             if let Some(up) = headings.up_after(down) {
-                sections.doubt = Some(Doubt::of_second_up(text, up));
+                sections.ambiguity = Some(Ambiguity::of_second_up(text, up));
             } else {
                 sections = Sections::until(text, down);
             }
         } else {
-            sections.doubt = marked.misspelled.or_else(|| headings.stray()).map(stray);
+            sections.ambiguity = marked.misspelled.or_else(|| headings.stray()).map(stray);
         }
         if let Some(start) = marked.ignored(text) {
-            sections.doubt = Some(Doubt::of_ignored_sql(name, text, start));
+            sections.ambiguity = Some(Ambiguity::of_ignored_sql(name, text, start));
         }
         if let Some(start) = marked.hidden(text) {
-            sections.doubt = Some(Doubt::of_hidden_marker(name, text, start));
+            sections.ambiguity = Some(Ambiguity::of_hidden_marker(name, text, start));
         }
 
         // The tools end a statement at these comments, even without a semicolon.
@@ -144,8 +144,8 @@ impl Sections {
              in its place; if it migrates up, write `{name} none` into the file {} beside it",
             overrides::FILE
         );
-        let doubt = Some(Doubt { text: cause, is_in_file: true });
-        Sections { doubt, ..Sections::without(text, &[]) }
+        let ambiguity = Some(Ambiguity { text: cause, is_in_file: true });
+        Sections { ambiguity, ..Sections::without(text, &[]) }
     }
 
     fn until(text: &str, end: usize) -> Sections {
@@ -154,12 +154,12 @@ impl Sections {
 
     fn without(text: &str, down: &[Range<usize>]) -> Sections {
         let has_down = down.iter().any(|range| !sql::is_blank(&text[range.clone()]));
-        Sections { up: blank(text, down), has_down, doubt: None }
+        Sections { up: blank(text, down), has_down, ambiguity: None }
     }
 }
 
-impl Doubt {
-    fn of_stray(name: &str, file: &str, start: usize) -> Doubt {
+impl Ambiguity {
+    fn of_stray(name: &str, file: &str, start: usize) -> Ambiguity {
         let line = line_at(file, start);
         let text = format!(
             "line {line} may begin a down section: write `-- migrate:down` if it does, and \
@@ -168,28 +168,28 @@ impl Doubt {
              {} beside it",
             overrides::FILE
         );
-        Doubt { text, is_in_file: true }
+        Ambiguity { text, is_in_file: true }
     }
 
-    fn of_second_up(file: &str, start: usize) -> Doubt {
+    fn of_second_up(file: &str, start: usize) -> Ambiguity {
         let text = format!(
             "line {} begins an up section inside a down section: split the file, or begin each \
              section with the line `-- migrate:up` or `-- migrate:down`",
             line_at(file, start)
         );
-        Doubt { text, is_in_file: true }
+        Ambiguity { text, is_in_file: true }
     }
 
-    fn of_ignored_sql(name: &str, file: &str, start: usize) -> Doubt {
+    fn of_ignored_sql(name: &str, file: &str, start: usize) -> Ambiguity {
         let text = format!(
             "sql-migrate ignores the SQL in line {}, above its marker: remove it or move it below; {}",
             line_at(file, start),
             crate::as_written::advice(name)
         );
-        Doubt { text, is_in_file: true }
+        Ambiguity { text, is_in_file: true }
     }
 
-    fn of_hidden_marker(name: &str, file: &str, start: usize) -> Doubt {
+    fn of_hidden_marker(name: &str, file: &str, start: usize) -> Ambiguity {
         let text = format!(
             "line {} may be a marker or a mere comment: write the marker alone; for a released \
              file, write `{name}` into the file {} beside it, followed by the first line of its \
@@ -197,7 +197,7 @@ impl Doubt {
             line_at(file, start),
             overrides::FILE
         );
-        Doubt { text, is_in_file: true }
+        Ambiguity { text, is_in_file: true }
     }
 }
 

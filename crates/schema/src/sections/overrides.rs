@@ -38,7 +38,7 @@ pub(crate) fn read(dir: &Location) -> Result<BTreeMap<String, DownSection>, Erro
     Ok(listed)
 }
 
-/// Refuses a name such as `down_sections` or `Down-Sections.txt`, because the file would be ignored.
+/// Refuses a name such as `down_sections` or `Down-Sections.txt`, which would be ignored.
 fn check_name(dir: &Location) -> Result<BTreeMap<String, DownSection>, Error> {
     // The reader of the migrations reports a folder that cannot be listed.
     for entry in dir.list().unwrap_or_default() {

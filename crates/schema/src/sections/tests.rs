@@ -48,7 +48,7 @@ fn the_marker_of_each_tool_skips_its_section() {
         for text in [text.to_owned(), format!("\u{feff}{}", text.replace('\n', " \r\n"))] {
             let sections = read(&text);
             assert_eq!(statements(&sections), [UP], "{text}");
-            assert!(sections.has_down && sections.doubt.is_none(), "{text}");
+            assert!(sections.has_down && sections.ambiguity.is_none(), "{text}");
             assert_eq!(sections.up.lines().count(), text.lines().count(), "{text}");
         }
     }
@@ -87,7 +87,7 @@ fn an_ordinary_comment_skips_nothing() {
             "{text}"
         );
         assert_eq!(statements(&sections).len(), 2, "{text}");
-        assert!(sections.doubt.is_none(), "{text}");
+        assert!(sections.ambiguity.is_none(), "{text}");
     }
 }
 
@@ -114,8 +114,8 @@ fn a_stray_heading_is_in_doubt() {
         "-- round up\n$;\n-- round down\nUPDATE t SET n = 1;",
     ] {
         let sections = read(text);
-        let doubt = sections.doubt.expect(text);
-        assert!(doubt.text.starts_with("line 3 may begin a down section"), "{text}");
+        let ambiguity = sections.ambiguity.expect(text);
+        assert!(ambiguity.text.starts_with("line 3 may begin a down section"), "{text}");
         assert!(!sections.has_down, "{text}");
     }
 }
@@ -126,7 +126,10 @@ fn a_hidden_marker_is_in_doubt() {
     for text in
         ["-- +goose Up\n$;\n/*\n$;\n-- +goose Down\n*/\n!;", "\n\n$;--> statement-breakpoint $;"]
     {
-        assert!(read(text).doubt.expect(text).text.starts_with("line 3 may be a marker"), "{text}");
+        assert!(
+            read(text).ambiguity.expect(text).text.starts_with("line 3 may be a marker"),
+            "{text}"
+        );
     }
 }
 
@@ -142,14 +145,15 @@ fn a_down_section_hides_no_up_section() {
         "-- +goose Up\n$;\n-- +goose Down\n!;\n-- Up\n$;",
         "-- migrate:up\n$;\n-- migrate:down\n\n!;-- migrate:up\n$;",
     ] {
-        let doubt = read(text).doubt.expect(text);
-        assert!(doubt.text.starts_with("line 5 begins an up section"), "{text}");
-        let doubt = Sections::of("1.sql", text, DownSection::FromLine(3)).doubt.expect(text);
-        assert!(doubt.text.contains("another section in line 5"), "{text}");
+        let ambiguity = read(text).ambiguity.expect(text);
+        assert!(ambiguity.text.starts_with("line 5 begins an up section"), "{text}");
+        let ambiguity =
+            Sections::of("1.sql", text, DownSection::FromLine(3)).ambiguity.expect(text);
+        assert!(ambiguity.text.contains("another section in line 5"), "{text}");
     }
 
     let copied_marker = format!("-- +goose Up\n{UP};\n-- +goose Up\n{DOWN};");
     let sections = Sections::of("1.sql", &copied_marker, DownSection::FromLine(3));
-    assert!(sections.doubt.is_none());
+    assert!(sections.ambiguity.is_none());
     assert_eq!(statements(&sections), [UP]);
 }

@@ -1,6 +1,7 @@
 //! Tells whether the end of a file removes what the file has added.
 //!
-//! *Invariant*: the answer never skips SQL. It only confirms the doubt that a heading has raised.
+//! *Invariant*: the answer never skips SQL. It only confirms that a heading such as `-- Down` may
+//! begin a down section.
 
 use std::collections::BTreeSet;
 

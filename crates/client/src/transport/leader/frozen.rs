@@ -1,9 +1,9 @@
-//! Leaves a frozen leader. A paused process or a lost machine closes no connection, so its silence
-//! looks like a long statement.
+//! Stops waiting for a *frozen* leader: a paused process or a lost machine. Such a leader closes no
+//! connection, so to a call it looks like a long statement.
 //!
 //! A call that has heard nothing for half of [`Options::probe_timeout`](crate::Options) starts a
-//! *check*, which sends a Leader request to the silent node. The connection is kept for the next
-//! check, so an idle watch opens no further ones. Without an answer, the check searches for a
+//! *check*, which sends a Leader request to the unresponsive node. The connection is kept for the
+//! next check, so an idle watch opens no further ones. Without an answer, the check searches for a
 //! leader among the other members.
 //!
 //! *Invariant*: a call leaves a node only if that node does not answer on a new connection, and
@@ -48,7 +48,7 @@ enum Verdict {
     Alive(Option<Box<Connection>>),
     /// Holds the new leader.
     Frozen(Arc<str>, Box<Connection>),
-    /// The node is silent, and no other one leads.
+    /// The node does not answer, and no other one leads.
     Undecided,
 }
 
@@ -77,7 +77,7 @@ pub(crate) async fn unless_frozen<T>(
 }
 
 impl Leaders {
-    /// Returns the time of silence after which a node is checked.
+    /// Returns the time without an answer after which a node is checked.
     pub(crate) fn silence_max(&self) -> Duration {
         self.options.probe_timeout / 2
     }
@@ -88,26 +88,26 @@ impl Leaders {
         time_of(&state.checks.frozen, address).is_some() && state.current.as_ref() != Some(address)
     }
 
-    async fn wait_until_frozen(self: &Arc<Self>, silent: &Arc<str>, since: Instant) {
+    async fn wait_until_frozen(self: &Arc<Self>, suspect: &Arc<str>, since: Instant) {
         let mut heard = since;
         loop {
             sleep_until(heard + self.silence_max()).await;
             let check = {
                 let mut state = self.state.lock();
-                if time_of(&state.checks.frozen, silent).is_some_and(|at| at >= since) {
+                if time_of(&state.checks.frozen, suspect).is_some_and(|at| at >= since) {
                     return;
                 }
-                if let Some(at) = time_of(&state.checks.alive, silent).filter(|at| *at > heard) {
+                if let Some(at) = time_of(&state.checks.alive, suspect).filter(|at| *at > heard) {
                     heard = at;
                     continue;
                 }
                 // The list of members may be older than the joining of a given address.
                 let known = state.members.candidates().concat();
-                if known.iter().all(|it| **it == **silent) || self.closed.load(Ordering::Acquire) {
+                if known.iter().all(|it| **it == **suspect) || self.closed.load(Ordering::Acquire) {
                     heard = Instant::now();
                     continue;
                 }
-                let start = || self.clone().start_check(silent.clone());
+                let start = || self.clone().start_check(suspect.clone());
                 state.checks.running.get_or_insert_with(start).clone()
             };
             if !check.clone().await {
@@ -117,11 +117,11 @@ impl Leaders {
         }
     }
 
-    fn start_check(self: Arc<Self>, silent: Arc<str>) -> Check {
+    fn start_check(self: Arc<Self>, suspect: Arc<str>) -> Check {
         let background = self.background.clone();
         let task = background.spawn(async move {
-            let verdict = self.check(&silent).await;
-            self.note_verdict(silent, verdict);
+            let verdict = self.check(&suspect).await;
+            self.note_verdict(suspect, verdict);
         });
         let has_ended = async move {
             let Some(task) = task else { return false };
@@ -130,9 +130,9 @@ impl Leaders {
         has_ended.boxed().shared()
     }
 
-    async fn check(&self, silent: &Arc<str>) -> Verdict {
+    async fn check(&self, suspect: &Arc<str>) -> Verdict {
         let limit = self.options.probe_timeout;
-        let kept = self.state.lock().checks.kept.take().filter(|it| it.address() == silent);
+        let kept = self.state.lock().checks.kept.take().filter(|it| it.address() == suspect);
         if let Some(mut connection) = kept
             && connection.request(&Request::Leader, Instant::now() + limit / 8).await.is_ok()
         {
@@ -140,41 +140,41 @@ impl Leaders {
         }
         let deadline = Instant::now() + limit;
         let alive = async {
-            match self.probe(silent, None, deadline).await {
+            match self.probe(suspect, None, deadline).await {
                 Probe::Leads(it) | Probe::Names(_, it) | Probe::KnowsNone(it) => Some(it),
                 Probe::Fails(Outcome::TimedOut(_) | Outcome::Unreachable(_)) => pending().await,
                 // A node that is stopping or full refuses connections, but answers its calls.
                 Probe::Fails(_) => None,
             }
         };
-        let successor = async {
+        let new_leader = async {
             sleep(limit / 4).await;
             // From afar, TCP, TLS and the token alone can take longer than `limit`.
-            self.search(Some(silent), deadline + self.options.dial_timeout).await
+            self.search(Some(suspect), deadline + self.options.dial_timeout).await
         };
-        match select(pin!(alive), pin!(successor)).await {
+        match select(pin!(alive), pin!(new_leader)).await {
             Either::Left((connection, _)) => Verdict::Alive(connection),
             Either::Right((Some((leader, connection)), _)) => Verdict::Frozen(leader, connection),
             Either::Right((None, _)) => Verdict::Undecided,
         }
     }
 
-    fn note_verdict(self: Arc<Self>, silent: Arc<str>, verdict: Verdict) {
+    fn note_verdict(self: Arc<Self>, suspect: Arc<str>, verdict: Verdict) {
         let (mut state, now) = (self.state.lock(), Instant::now());
         state.checks.running = None;
         match verdict {
             Verdict::Alive(connection) => {
-                state.checks.alive = Some((silent, now));
+                state.checks.alive = Some((suspect, now));
                 state.checks.kept = connection.filter(|_| !self.closed.load(Ordering::Acquire));
                 drop(state);
                 self.close_unused(now);
             }
             Verdict::Frozen(leader, connection) => {
-                tracing::debug!(%silent, %leader, "left a frozen leader");
-                state.members.note(&silent, Outcome::Broke(FROZEN.to_owned()));
-                state.members.avoid(&silent, now);
+                tracing::debug!(%suspect, %leader, "left a frozen leader");
+                state.members.note(&suspect, Outcome::Broke(FROZEN.to_owned()));
+                state.members.avoid(&suspect, now);
                 state.members.note_leader(&leader);
-                state.checks.frozen = Some((silent, now));
+                state.checks.frozen = Some((suspect, now));
                 (state.current, state.refreshed) = (Some(leader), Some(now));
                 drop(state);
                 self.refresh(connection);

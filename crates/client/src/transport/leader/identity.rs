@@ -1,7 +1,7 @@
 //! Keeps a client in its cluster. The addresses that a cluster lists may lead anywhere: a client
 //! behind a forwarded port has another network than the members have.
 //!
-//! *Invariant*: a node that tells another cluster than the client's gets no token and no call.
+//! *Invariant*: a node that reports another cluster than the client's gets no token and no call.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -70,7 +70,7 @@ impl Leaders {
         }
     }
 
-    /// Returns the id of the node at `address`, if it tells one. Fails unless it is of this cluster.
+    /// Returns the id of the node at `address`, if it reports one. Fails for another cluster.
     pub(crate) async fn identify(self: &Arc<Self>, address: &str) -> Result<Option<u64>, Outcome> {
         let identity = self.greet(&address.into()).await?.identity();
         let deadline = Instant::now() + self.options.call_timeout;

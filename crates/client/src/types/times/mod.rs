@@ -69,7 +69,7 @@ fn seconds(value: &Value) -> Option<i64> {
     }
 }
 
-/// Adds what RFC 3339 needs and SQLite lets a time leave out. The caller's parser checks the result.
+/// Adds what RFC 3339 needs and SQLite lets a time leave out. The caller checks the result.
 fn as_rfc3339(text: &str) -> String {
     let (date, rest) = text.split_once([' ', 'T']).unwrap_or((text, "00:00"));
     let (clock, offset) = rest.split_at(rest.find(['Z', 'z', '+', '-']).unwrap_or(rest.len()));

@@ -111,7 +111,7 @@ impl Script<'_> {
             let line = before.matches('\n').count() + 1;
             let cause = format!("line {line} has a NUL character, where SQLite stops reading");
             if sql::is_blank(&after.replace('\0', " ")) {
-                self.doubt(&cause)?;
+                self.report_no_effect(&cause)?;
             } else {
                 self.object(cause)?;
             }
@@ -136,7 +136,7 @@ impl Script<'_> {
         &mut self,
         statement: &str,
     ) -> Result<Vec<Value>, DatabaseError> {
-        // The arguments of a module are only text.
+        // Among the arguments of a virtual table's module, `?` and `:name` are only text.
         if sql::words(statement).take(2).filter(|it| is_listed(it, "CREATE VIRTUAL")).count() == 2 {
             return Ok(Vec::new());
         }
@@ -217,8 +217,8 @@ impl Script<'_> {
         Ok(())
     }
 
-    /// Notes the rows that stay, because the statement `number` drops `table` without the ON DELETE
-    /// actions. The rest of the file may expect those rows to be gone.
+    /// Records the rows that stay, because the statement `number` drops `table` without the ON
+    /// DELETE actions. The rest of the file may expect those rows to be gone.
     pub(super) async fn note_spared(
         &mut self,
         table: &str,
