@@ -2,6 +2,6 @@
 
 pub(crate) mod attempt;
 pub(crate) mod call;
-mod mark;
 pub(crate) mod op;
 pub(crate) mod request_id;
+mod tombstone;

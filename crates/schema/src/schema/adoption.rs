@@ -3,7 +3,7 @@
 //! *Invariant*: missing updates are judged by the same rules as the files of `quire migrate`.
 
 use super::files::IGNORE_HISTORY;
-use super::{Module, OWN_MODULE, Schema, Update, book};
+use super::{Module, OWN_MODULE, Schema, Update, bookkeeping};
 use crate::database::Tx;
 use crate::database::query::rows;
 use crate::error::Error;
@@ -44,7 +44,8 @@ impl Schema {
     /// tables and the version `initial`. Fails if an update could run twice, or never.
     pub(super) async fn adopt(&self, tx: &mut dyn Tx, initial: u64) -> Result<Baseline<'_>, Error> {
         let Some(module) = self.adopting_module() else { return Ok(Baseline::AtFirst) };
-        let versions = book::Versions::read(tx, &self.modules, initial, initial == 0).await?;
+        let versions =
+            bookkeeping::Versions::read(tx, &self.modules, initial, initial == 0).await?;
         let applied = versions.of(module.name());
         if applied == module.len() {
             return Ok(Baseline::AtFirst);

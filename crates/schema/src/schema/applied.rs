@@ -3,13 +3,13 @@
 //! An author may call an update *compatible*: builds that lack it still work. The transaction that
 //! applies such an update stores a *compatibility mark* beside its digest. A build *fits* a
 //! database if each applied update that it lacks is marked. The digests that both have must agree
-//! too, which [`book::check_digests`] checks.
+//! too, which [`bookkeeping::check_digests`] checks.
 //!
 //! *Invariant*: a mark is stored together with its update, or never.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Module, Schema, Update, book};
+use super::{Module, Schema, Update, bookkeeping};
 use crate::database::Tx;
 use crate::database::query::{has_table, rows};
 use crate::error::Error;
@@ -118,7 +118,7 @@ impl Schema {
         if applied.counts.is_empty()
             && let Some(first) = self.modules.first()
         {
-            applied.counts.insert(first.name().to_owned(), book::current(tx).await?);
+            applied.counts.insert(first.name().to_owned(), bookkeeping::current(tx).await?);
         }
         Ok(applied)
     }
@@ -131,9 +131,9 @@ impl Schema {
             return Err(Error::NodeBehind);
         }
         if !applied.contains(&build) {
-            let current = book::current(tx).await?;
+            let current = bookkeeping::current(tx).await?;
             return Err(Error::UpdateLevel { current, expected: self.len() });
         }
-        book::check_digests(tx, &self.modules).await.map(drop)
+        bookkeeping::check_digests(tx, &self.modules).await.map(drop)
     }
 }

@@ -5,7 +5,7 @@
 //! the tables in `BOOKKEEPING`, the gate's view `nodes`, and the shadow tables of virtual tables.
 //! Formatting does not change what a definition means.
 
-use super::{Schema, book};
+use super::{Schema, bookkeeping};
 use crate::database::query::{has_table, rows};
 use crate::database::{Database, Tx, end};
 use crate::error::{Context, Error};
@@ -38,7 +38,8 @@ async fn dump(tx: &mut dyn Tx, expected: u64) -> Result<String, Error> {
             "this database is of Quire 0.1: start a node with its schema gate first",
         ));
     }
-    let current = if has_table(tx, "quire_schema").await? { book::current(tx).await? } else { 0 };
+    let current =
+        if has_table(tx, "quire_schema").await? { bookkeeping::current(tx).await? } else { 0 };
     if current == 0 {
         return Err(Error::other("expected schema table to contain at least one row"));
     }

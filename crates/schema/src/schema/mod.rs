@@ -13,7 +13,7 @@
 //! | `temporary` | ends a file's temporary tables with the file |
 //! | `old_tables` | updates that use the tables of Quire 0.1 |
 //! | `adoption` | baselines, and the histories of other tools |
-//! | `book` | the tables that record updates and patches |
+//! | `bookkeeping` | the tables that record updates and patches |
 //! | `applied` | the updates that a database has, and the builds that fit them |
 //! | `digest` | hashes by which a file is recognised |
 //! | `patch` | the patch file, which runs once |
@@ -26,7 +26,7 @@
 
 mod adoption;
 mod applied;
-mod book;
+mod bookkeeping;
 pub(crate) mod digest;
 mod dump;
 #[cfg(feature = "local")]
@@ -318,9 +318,9 @@ impl Schema {
         }
 
         // Nothing is updated until the stored digests agree, and the caller's check has passed.
-        book::ensure_tables(tx).await?;
-        let initial = book::current(tx).await?;
-        let digests = book::check_digests(tx, &self.modules).await?;
+        bookkeeping::ensure_tables(tx).await?;
+        let initial = bookkeeping::current(tx).await?;
+        let digests = bookkeeping::check_digests(tx, &self.modules).await?;
         self.check_names(tx).await?;
         if let Some(check) = &self.check {
             check(initial, tx).await?;
@@ -348,10 +348,10 @@ impl Schema {
             self.call_hook(Change::Fresh, tx).await?;
             let done = Script::new(tx, "the fresh schema", self.is_strict).run(fresh).await;
             done.within("cannot apply fresh schema")?;
-            current = book::current(tx).await?;
+            current = bookkeeping::current(tx).await?;
             if current == 0 {
                 current = self.len();
-                book::insert(tx, current).await?;
+                bookkeeping::insert(tx, current).await?;
             }
         }
 
@@ -360,7 +360,7 @@ impl Schema {
             return Err(Error::MoreRecent { current, expected: self.len() });
         }
         let fresh = initial == 0;
-        let versions = book::Versions::read(tx, &self.modules, current, fresh).await?;
+        let versions = bookkeeping::Versions::read(tx, &self.modules, current, fresh).await?;
         match self.update(tx, current, versions, baseline).await {
             Err(error) if fresh && has_tables && !has_baseline && !error.is_transient() => {
                 return Err(error.context(
@@ -371,8 +371,8 @@ impl Schema {
             updated => updated?,
         }
 
-        book::insert_digests(tx, book::new_marks(&applied, &self.modules)).await?;
-        book::insert_digests(tx, digests).await?;
+        bookkeeping::insert_digests(tx, bookkeeping::new_marks(&applied, &self.modules)).await?;
+        bookkeeping::insert_digests(tx, digests).await?;
         if let Some(finish) = &self.finish {
             finish(initial, tx).await?;
         }
@@ -388,7 +388,7 @@ impl Schema {
                 };
                 let is_applications = old_names::are_translated(tx)
                     && old_names::taken(tx).await?.contains(&table.to_ascii_lowercase());
-                if !is_applications && version > book::applied(tx, module.name()).await? {
+                if !is_applications && version > bookkeeping::applied(tx, module.name()).await? {
                     return Err(Error::other(format!(
                         "{}: the table {table} belongs to the schema gate: choose another name",
                         update.name()
@@ -403,7 +403,7 @@ impl Schema {
         &self,
         tx: &mut dyn Tx,
         mut current: u64,
-        mut versions: book::Versions,
+        mut versions: bookkeeping::Versions,
         baseline: Baseline<'_>,
     ) -> Result<(), Error> {
         let mut ran = Vec::new();
@@ -428,7 +428,7 @@ impl Schema {
                     }
                 }
                 current += 1;
-                book::insert(tx, current).await?;
+                bookkeeping::insert(tx, current).await?;
                 versions.set(module.name(), version);
             }
         }

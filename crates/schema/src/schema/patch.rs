@@ -11,7 +11,7 @@ use std::io;
 use std::sync::Arc;
 
 use super::script::Script;
-use super::{Change, Hook, book, digest};
+use super::{Change, Hook, bookkeeping, digest};
 use crate::database::Tx;
 use crate::database::query::{count_own, execute, has_table};
 use crate::error::{Context, Error};
@@ -87,7 +87,7 @@ impl Patch {
         }
         // The file is removed afterwards, so no part of it may be skipped.
         Script::new(tx, &self.file.path, true).run(&self.text).await?;
-        book::ensure_tables(tx).await?;
+        bookkeeping::ensure_tables(tx).await?;
         let sql = "INSERT INTO quire_schema_patches(digest, run_at) \
                    SELECT column1, strftime('%s') FROM (VALUES (?) UNION VALUES (?))";
         execute(tx, sql, params![&self.digest, &self.tidy_digest]).await?;
