@@ -212,12 +212,11 @@ impl Session {
             return ExecResult::from_response(&self.on_own_connection(sql, &op).await?);
         }
         let shape = Shape::of(sql);
-        let response = match shape.controls || leaves_state(sql) {
-            true => self.begin(sql, &op).await?,
-            false => {
-                let call = self.database.call(shape.effect, false);
-                self.database.client().inner.run(call, &op).await?.1
-            }
+        let response = if shape.controls || leaves_state(sql) {
+            self.begin(sql, &op).await?
+        } else {
+            let call = self.database.call(shape.effect, false);
+            self.database.client().inner.run(call, &op).await?.1
         };
         ExecResult::from_response(&response)
     }
@@ -343,10 +342,9 @@ impl Session {
             _ => None,
         };
         self.certain = true;
-        self.keep(
-            lent,
-            if before.is_none() { OpenTransaction::No.after(sql) } else { OpenTransaction::No },
-        );
+        let begun =
+            if before.is_none() { OpenTransaction::No.after(sql) } else { OpenTransaction::No };
+        self.keep(lent, begun);
         Ok(before)
     }
 

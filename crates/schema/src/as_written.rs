@@ -12,12 +12,7 @@ use crate::location::Location;
 
 pub(crate) const FILE: &str = "run-as-written";
 
-/// Returns the listed names. A folder without the file lists none.
-pub(crate) fn read(dir: &Location) -> Result<BTreeSet<String>, Error> {
-    read_list(dir, FILE)
-}
-
-/// Reads the file `list`, which names one file of its folder on each line.
+/// Reads the file `list`, which names one file of its folder on each line. It may be missing.
 pub(crate) fn read_list(dir: &Location, list: &str) -> Result<BTreeSet<String>, Error> {
     let path = dir.join(list);
     let mut listed = BTreeSet::new();

@@ -134,7 +134,7 @@ async fn send(session: &mut Session, statement: &Statement) -> Result<Answer, Dr
     let values = values.as_slice();
 
     // A handle gives a write its request id, and repeats a PRAGMA on the next leader.
-    let is_pragma = statement.verb() == sql::Verb::Pragma;
+    let is_pragma = sql::Verb::of(sql) == sql::Verb::Pragma;
     let needs_session = sql::control(sql).is_some() || sql::leaves_state(sql) && !is_pragma;
     let handle = session.unpinned().filter(|_| !needs_session);
 

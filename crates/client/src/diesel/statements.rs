@@ -7,7 +7,7 @@ use diesel::serialize::{IsNull, Output, ToSql};
 use diesel::sql_types::HasSqlType;
 
 use super::backend::Quire;
-use crate::{Value, sql};
+use crate::Value;
 
 /// Stands before each run of rows of an INSERT, and after the last. No SQL has this character.
 pub(super) const CUT: &str = "\0";
@@ -113,9 +113,5 @@ impl<'a> BindCollector<'a, Quire> for Binds {
 impl Statement {
     pub(super) fn plain(sql: &str) -> Statement {
         Statement { sql: sql.to_owned(), values: Vec::new() }
-    }
-
-    pub(super) fn verb(&self) -> sql::Verb {
-        sql::Verb::of(&self.sql)
     }
 }

@@ -152,7 +152,7 @@ impl Database {
             },
             Err(error) => error,
         };
-        let worth_repeating = transaction.is_worth_repeating();
+        let worth_repeating = transaction.worth_repeating;
         // If the rollback fails, the server rolls back when the connection closes.
         if let Err(error) = transaction.rollback().await {
             tracing::debug!(%error, "a transaction was ended by closing its connection");

@@ -19,14 +19,12 @@ use parking_lot::Mutex;
 
 use super::database::Database;
 use super::error::DriverError;
-use super::retry::request_id::RequestId;
 use super::session::Session;
 use super::sql::{self, Control};
 use super::statements::statement_methods;
 use super::types::rows::{ExecResult, RowStream, Rows};
 use crate::wire::Params;
 use batch::{BatchResult, BatchStatement, check_all};
-use once::BeginOnce;
 use quire_base::Fate;
 
 const SAVEPOINTS_MAX: usize = 64;
@@ -75,7 +73,7 @@ pub struct Transaction {
     /// Depth of the outermost savepoint that was dropped and is not undone yet. The transaction
     /// undoes that savepoint before its next statement.
     undo: Option<usize>,
-    /// True when the last recorded error allows a retry of the whole transaction.
+    /// True when the last recorded error allows a retry of the transaction, after a rollback.
     worth_repeating: bool,
     /// Cell into which `drop` moves the transaction. Set only while a closure owns the transaction.
     owner: Option<Arc<Mutex<ClosureTransaction>>>,
@@ -126,17 +124,6 @@ impl Transaction {
         Ok(Transaction::of(session))
     }
 
-    pub(super) async fn begin_once(
-        mut session: Session,
-        begin: Begin,
-        id: &RequestId,
-    ) -> Result<BeginOnce, DriverError> {
-        Ok(match session.begin_once(begin.sql(), id).await? {
-            Some(outcome) => BeginOnce::AlreadyCommitted(outcome),
-            None => BeginOnce::Begun(Transaction::of(session)),
-        })
-    }
-
     fn of(session: Session) -> Transaction {
         Transaction { session, depth: 0, undo: None, worth_repeating: false, owner: None }
     }
@@ -154,11 +141,6 @@ impl Transaction {
         if let Some(owner) = self.owner.take() {
             *owner.lock() = ClosureTransaction::Ended;
         }
-    }
-
-    /// Returns true when a retry of the whole transaction may succeed. The caller rolls back first.
-    pub(super) fn is_worth_repeating(&self) -> bool {
-        self.worth_repeating
     }
 
     statement_methods!(self: &mut Self, (sql), sql, '_);

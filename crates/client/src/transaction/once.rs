@@ -101,7 +101,11 @@ impl Database {
     ///
     /// After any error no transaction has begun.
     pub async fn begin_once(&self, id: &RequestId, begin: Begin) -> Result<BeginOnce, DriverError> {
-        Transaction::begin_once(self.session(), begin, id).await
+        let mut session = self.session();
+        Ok(match session.begin_once(begin.sql(), id).await? {
+            Some(outcome) => BeginOnce::AlreadyCommitted(outcome),
+            None => BeginOnce::Begun(Transaction::of(session)),
+        })
     }
 
     /// Runs a closure in a transaction that is committed once per id. The server stores the
@@ -160,7 +164,7 @@ impl Database {
                     Ok(()) => return Ok(outcome),
                     Err(error) => error,
                 },
-                Err(error) if !transaction.is_worth_repeating() => return Err(error),
+                Err(error) if !transaction.worth_repeating => return Err(error),
                 Err(error) => {
                     if !backoff.wait(deadline).await {
                         return Err(error);

@@ -181,11 +181,7 @@ impl Members {
 
     /// Returns true when the last result of this address was `NotLeader` or `KnowsNoLeader`.
     pub(super) fn has_refused(&self, address: &str) -> bool {
-        let refused = |attempt: &Attempt| {
-            attempt.address == address
-                && matches!(attempt.outcome, Outcome::NotLeader | Outcome::KnowsNoLeader)
-        };
-        self.attempts.iter().any(refused)
+        matches!(self.outcome_of(address), Some(Outcome::NotLeader | Outcome::KnowsNoLeader))
     }
 
     /// Makes the error for a caller that found no leader in time.

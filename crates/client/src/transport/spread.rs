@@ -5,7 +5,6 @@
 //!
 //! *Invariant*: other members get only reads, and no lease reads: only the leader has a lease.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -62,14 +61,10 @@ impl Inner {
                 Err(failure) => failure,
             };
             self.counters.spread_fallbacks.add();
-            self.leave_out(leaders, &member, &failure);
+            tracing::debug!(%member, why = ?failure, "a member could not serve a read");
+            leaders.avoid(&member);
+            self.pool.forget(&member);
         }
         Ok(None)
-    }
-
-    fn leave_out(&self, leaders: &super::leader::Leaders, member: &Arc<str>, why: &AttemptError) {
-        tracing::debug!(%member, ?why, "a member could not serve a read");
-        leaders.avoid(member);
-        self.pool.forget(member);
     }
 }

@@ -126,13 +126,10 @@ pub(super) fn encode_sessions(out: &mut BytesMut, sessions: &Sessions) {
 }
 
 pub(super) fn read(reader: &mut Fields<'_>) -> Result<Sessions, WireError> {
-    let mut reply = Sessions {
-        node: reader.u64("a node id")?,
-        total: reader.u64("a count of sessions")?,
-        sessions: Vec::new(),
-    };
-    for _ in 0..reader.u64("a count of sessions")? {
-        reply.sessions.push(SessionInfo {
+    let node = reader.u64("a node id")?;
+    let total = reader.u64("a count of sessions")?;
+    let sessions = reader.list("a count of sessions", |reader| {
+        Ok(SessionInfo {
             id: reader.u64("a session id")?,
             from: reader.text("an address")?.into(),
             database: reader.text("a database name")?.into(),
@@ -144,7 +141,7 @@ pub(super) fn read(reader: &mut Fields<'_>) -> Result<Sessions, WireError> {
             others_waited_ms: reader.u64("a time")?,
             waits_for_slot_ms: reader.u64("a time")?,
             memory_bytes: reader.u64("a count of bytes")?,
-        });
-    }
-    Ok(reply)
+        })
+    })?;
+    Ok(Sessions { node, total, sessions })
 }

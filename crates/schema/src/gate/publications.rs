@@ -23,7 +23,7 @@ const TABLE: &str = "CREATE TABLE quire_publications(\
 
 /// Records that this node has published the level in the row `id`.
 pub(super) async fn record(tx: &mut dyn Tx, id: u64, own: &Own) -> Result<(), Error> {
-    if !exists(tx).await? && !create(tx).await? {
+    if !has_table(tx, "quire_publications").await? && !create(tx).await? {
         return Ok(());
     }
     let sql = "INSERT INTO quire_publications VALUES (?1, ?2, ?3) ON CONFLICT(node_id) DO UPDATE \
@@ -31,10 +31,6 @@ pub(super) async fn record(tx: &mut dyn Tx, id: u64, own: &Own) -> Result<(), Er
     execute(tx, sql, params![id.cast_signed(), own.database_id.cast_signed(), &own.address])
         .await?;
     Ok(())
-}
-
-async fn exists(tx: &mut dyn Tx) -> Result<bool, Error> {
-    has_table(tx, "quire_publications").await
 }
 
 /// Returns false if this program may not change the schema. Passing the gate needs no such right.
@@ -54,7 +50,7 @@ async fn create(tx: &mut dyn Tx) -> Result<bool, Error> {
 
 /// Returns each node that has a publication, with the id of the database that it was made in.
 pub(super) async fn all(tx: &mut dyn Tx) -> Result<Vec<(i64, u64)>, Error> {
-    if !exists(tx).await? {
+    if !has_table(tx, "quire_publications").await? {
         return Ok(Vec::new());
     }
     rows(tx, "SELECT node_id, database_id FROM quire_publications ORDER BY 1", params![]).await

@@ -133,7 +133,7 @@ impl Folder {
             return Err(folder.has_no_files(dir));
         }
 
-        let as_written = as_written::read(dir)?;
+        let as_written = as_written::read_list(dir, as_written::FILE)?;
         for file in folder.files.iter_mut().chain(&mut folder.repeatables) {
             file.is_as_written = as_written.contains(&file.name);
         }
@@ -198,12 +198,8 @@ impl Folder {
         Versions::of(self.files.iter().map(|file| file.name.as_str()).collect())
     }
 
-    /// Returns the position of the file that a name or a number means.
-    pub fn find(&self, version: &str) -> Option<usize> {
-        self.versions().find(version)
-    }
-
-    /// Like [`Folder::find`], but fails if the user may mean another file.
+    /// Returns the position of the file that a name or a number means. Fails if the user may mean
+    /// another file.
     pub fn find_baseline(&self, typed: &str) -> Result<usize, Error> {
         let versions = self.versions();
         let Some(found) = versions.find(typed) else {

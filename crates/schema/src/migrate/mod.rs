@@ -61,8 +61,8 @@ pub use number::Number;
 /// Settings of one run.
 pub struct Migration<'a> {
     pub folder: &'a Folder,
-    /// Position of the last file that the database already contains, from [`Folder::find`]. An
-    /// empty database still gets all files.
+    /// Position of the last file that the database already contains, from
+    /// [`Folder::find_baseline`]. An empty database still gets all files.
     pub baseline: Option<usize>,
     /// Runs the files after the baseline and no others, whatever a history says.
     pub ignores_history: bool,

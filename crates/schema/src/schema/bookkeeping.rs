@@ -78,8 +78,7 @@ pub(super) async fn applied(tx: &mut dyn Tx, module: &str) -> Result<u64, Error>
 /// Records that the database has reached a version.
 pub(super) async fn insert(tx: &mut dyn Tx, version: u64) -> Result<(), Error> {
     let sql = "INSERT INTO quire_schema(version, updated_at) VALUES (?, strftime('%s'))";
-    let version_ = i64::try_from(version).unwrap_or(i64::MAX);
-    let done = execute(tx, sql, params![version_]).await;
+    let done = execute(tx, sql, params![version]).await;
     done.map(drop).within(format!("failed to insert version {version}"))
 }
 
@@ -212,7 +211,6 @@ impl Versions {
                    ON CONFLICT(module) DO UPDATE SET version = excluded.version";
         for (module, version) in &self.versions {
             if self.stored.get(module) != Some(version) {
-                let version = i64::try_from(*version).unwrap_or(i64::MAX);
                 execute(tx, sql, params![module, version]).await?;
             }
         }

@@ -128,7 +128,7 @@ impl Module {
         } else {
             Module::read_files(name, dir)?
         };
-        for file in as_written::read(dir)? {
+        for file in as_written::read_list(dir, as_written::FILE)? {
             module = module.running_as_written(&file).within(as_written::FILE)?;
         }
         for file in as_written::read_list(dir, COMPATIBLE)? {
